@@ -18,6 +18,7 @@ final class AnswerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private let server: ExpectedPeer?
     private var isProven: Bool
     private var proof: EventLoopPromise<Void>?
+    private var proofEnd = NIODeadline.distantFuture
     private var hasAnswered = false
     /// Whether this side closes the connection.
     private var isClosing = false
@@ -34,22 +35,28 @@ final class AnswerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         self.isProven = server == nil
     }
 
-    /// Completes the promise once the server has proved who it is; without TLS at once.
+    /// Succeeds once the server has proved who it is; without TLS at once.
+    ///
+    /// It has to be asked before the connection is open: a handshake may fail, and this handler be
+    /// gone with the reason, before the caller hears of the connection.
     ///
     /// - Parameter end: when it is too late for that, and the connection closes.
-    func whenProven(
-        _ promise: EventLoopPromise<Void>,
-        until end: NIODeadline,
-        channel: any Channel
-    ) {
-        if let failure { return promise.fail(failure) }
-        if isProven { return promise.succeed() }
-        proof = promise
-        expire(
-            at: end,
-            .connectFailed(address: address, reason: "no TLS handshake in time"),
-            channel: channel
-        )
+    func proven(until end: NIODeadline, on loop: any EventLoop) -> EventLoopFuture<Void> {
+        if isProven { return loop.makeSucceededVoidFuture() }
+        let promise = loop.makePromise(of: Void.self)
+        (proof, proofEnd) = (promise, end)
+        return promise.futureResult
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if proof != nil {
+            let error = InterBrokerError.connectFailed(
+                address: address,
+                reason: "no TLS handshake in time"
+            )
+            expire(at: proofEnd, error, channel: context.channel)
+        }
+        context.fireChannelActive()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

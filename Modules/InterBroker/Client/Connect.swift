@@ -32,12 +32,12 @@ public func connectToSpecificBroker(
         throw .connectFailed(address: address, reason: "deadline exceeded")
     }
     let dial = Dial()
+    let end = NIODeadline.now() + TimeAmount(timeout)
     let bootstrap = ClientBootstrap(group: group)
         .connectTimeout(TimeAmount(timeout))
         .channelOption(.tcpOption(.tcp_nodelay), value: 1)
         .channelInitializer { channel in
-            dial.tries(channel)
-            return channel.eventLoop.makeCompletedFuture {
+            channel.eventLoop.makeCompletedFuture {
                 let handlers = channel.pipeline.syncOperations
                 if let source { try handlers.addHandler(SourceHandler(source)) }
                 try server?.tls.identity.addClient(
@@ -46,17 +46,17 @@ public func connectToSpecificBroker(
                     checksHost: false,
                     minimum: .tls13
                 )
-                try handlers.addHandler(AnswerHandler(address: address, server: server))
+                let answers = AnswerHandler(address: address, server: server)
+                try handlers.addHandler(answers)
+                dial.tries(channel, proof: answers.proven(until: end, on: channel.eventLoop))
             }
         }
-    let end = NIODeadline.now() + TimeAmount(timeout)
     do {
         return try await withTaskCancellationHandler {
             let channel = try await bootstrap.connect(to: parsed).get()
-            let connection = BrokerConnection(channel: channel, address: address)
             // Nothing may be sent before it is certain who gets it.
-            if server != nil { try await connection.proven(until: end).get() }
-            return connection
+            if server != nil { try await dial.proof(of: channel).get() }
+            return BrokerConnection(channel: channel, address: address)
         } onCancel: {
             dial.cancel()
         }
@@ -111,23 +111,32 @@ func connect(
 /// The connections of one attempt, so that they can be closed before one of them is open.
 private final class Dial: Sendable {
     private struct State {
-        var channels: [any Channel] = []
+        var attempts: [(channel: any Channel, proof: EventLoopFuture<Void>)] = []
         var isCancelled = false
     }
     private let state = Mutex(State())
 
-    func tries(_ channel: any Channel) {
+    /// Notes a connection that is about to be opened, and the end of its TLS handshake.
+    func tries(_ channel: any Channel, proof: EventLoopFuture<Void>) {
         let isLate = state.withLock { state in
-            state.channels.append(channel)
+            state.attempts.append((channel, proof))
             return state.isCancelled
         }
         if isLate { channel.close(promise: nil) }
     }
 
+    /// Succeeds when the server at the other end of a connection has proved who it is.
+    func proof(of channel: any Channel) -> EventLoopFuture<Void> {
+        guard let attempt = state.withLock({ $0.attempts.first { $0.channel === channel } }) else {
+            preconditionFailure("a connection was opened that nobody has tried")
+        }
+        return attempt.proof
+    }
+
     func cancel() {
         let channels = state.withLock { state in
             state.isCancelled = true
-            return state.channels
+            return state.attempts.map(\.channel)
         }
         for channel in channels { channel.close(promise: nil) }
     }
@@ -168,25 +177,6 @@ public struct BrokerConnection: Sendable {
     public let address: String
     /// When it was opened.
     let openedAt = NIODeadline.now()
-
-    /// Succeeds when the server has proved who it is; fails at the given time.
-    fileprivate func proven(until end: NIODeadline) -> EventLoopFuture<Void> {
-        let channel = channel
-        let address = address
-        let promise = channel.eventLoop.makePromise(of: Void.self)
-        channel.eventLoop.execute {
-            do {
-                let handler = try channel.pipeline.syncOperations.handler(
-                    type: AnswerHandler.self
-                )
-                handler.whenProven(promise, until: end, channel: channel)
-            } catch {
-                let reason = "the connection ended within the TLS handshake"
-                promise.fail(InterBrokerError.connectFailed(address: address, reason: reason))
-            }
-        }
-        return promise.futureResult
-    }
 
     /// Closes the connection at this time.
     func expire(at time: NIODeadline) {
