@@ -12,6 +12,9 @@ extension ClientCore {
             case .success(let connection):
                 call(.metadata, MetadataRequest(describing: names), over: connection) {
                     (result: Result<MetadataResponse, KafkaClientError>) in
+                    if (try? result.get())?.errorCode == KafkaError.rebootstrapRequired.rawValue {
+                        return completion(.failure(self.leave(connection)))
+                    }
                     completion(result.map { self.learn($0) })
                 }
             }

@@ -15,7 +15,7 @@ final class ClientCore {
 
     let loop: any EventLoop
     let options: ClientOptions
-    private let bootstrap: [Address]
+    private var bootstrap: [Address]
     private var links: [Address: Link] = [:]
     /// Brokers that may want a login, and have got none.
     private var doubtful: Set<Address> = []
@@ -165,6 +165,15 @@ final class ClientCore {
                 )
             }
         }
+    }
+
+    /// Closes the connection to a broker that knows no cluster; the others are asked first now.
+    func leave(_ connection: BrokerConnection) -> KafkaClientError {
+        let address = connection.address
+        bootstrap = bootstrap.filter { $0 != address } + bootstrap.filter { $0 == address }
+        let error = KafkaClientError.noCluster(address: address.description)
+        connection.fail(error)
+        return error
     }
 
     /// Closes all connections; what is awaited fails.

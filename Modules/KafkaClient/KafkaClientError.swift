@@ -7,6 +7,8 @@ public enum KafkaClientError: Error, Equatable, Sendable, CustomStringConvertibl
     case unreachable(addresses: [String], reason: String)
     /// The connection to a broker ended while an answer was awaited.
     case disconnected(address: String, reason: String)
+    /// The broker that was asked has not joined a cluster yet.
+    case noCluster(address: String)
     /// The deadline passed; what was waited for.
     case timedOut(String)
     /// The cluster refused, with Kafka's code and perhaps a reason in words.
@@ -35,6 +37,7 @@ public enum KafkaClientError: Error, Equatable, Sendable, CustomStringConvertibl
             "no broker answers at \(addresses.joined(separator: ", ")): \(reason)"
         case .disconnected(let address, let reason):
             "the connection to \(address) ended: \(reason)"
+        case .noCluster(let address): "the broker at \(address) has not joined a cluster yet"
         case .timedOut(let what): "timed out: \(what)"
         case .refused(let error, let message?): "\(message) (\(error), code \(error.rawValue))"
         case .refused(let error, nil): "refused: \(error) (code \(error.rawValue))"
@@ -53,7 +56,7 @@ public enum KafkaClientError: Error, Equatable, Sendable, CustomStringConvertibl
     /// Whether no broker was there to be asked, as opposed to one that said no.
     public var isUnreachable: Bool {
         switch self {
-        case .unreachable, .disconnected, .timedOut, .encryption: true
+        case .unreachable, .disconnected, .noCluster, .timedOut, .encryption: true
         default: false
         }
     }
@@ -61,7 +64,7 @@ public enum KafkaClientError: Error, Equatable, Sendable, CustomStringConvertibl
     /// Whether another try may succeed, perhaps at another broker.
     var isRetriable: Bool {
         switch self {
-        case .unreachable, .disconnected, .timedOut: true
+        case .unreachable, .disconnected, .noCluster, .timedOut: true
         case .refused(let error, _): error.isRetriable
         case .unsupported, .badAnswer, .badRecords, .unknownTopic, .unknownPartition, .encryption,
             .login, .closed:

@@ -95,6 +95,7 @@ public enum KafkaError: Int16, Error, Sendable, CaseIterable {
     case transactionAbortable = 120
     case duplicateVoter = 126
     case voterNotFound = 127
+    case rebootstrapRequired = 129
 
     /// Whether a client may send the same request again, perhaps elsewhere, and succeed.
     public var isRetriable: Bool {

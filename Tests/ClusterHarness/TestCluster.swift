@@ -286,8 +286,15 @@ package final class TestCluster {
     }
 
     /// Asks the cluster for its metadata, of one topic or of all.
-    package func metadata(_ topic: String? = nil) async throws -> Metadata {
-        var arguments = ["-b", bootstrap, "-L", "-J", "-m", "5"]
+    ///
+    /// - Parameter broker: the one to ask; by default kcat chooses one, and asks no other if that
+    ///   one takes the connection and cannot answer.
+    package func metadata(
+        _ topic: String? = nil,
+        from broker: ServerProcess? = nil
+    ) async throws -> Metadata {
+        let addresses = broker.map { "127.0.0.1:\($0.clientPort)" } ?? bootstrap
+        var arguments = ["-b", addresses, "-L", "-J", "-m", "5"]
         if let certificates { arguments += ["-F", "\(certificates.folder)/admin.properties"] }
         if let topic { arguments += ["-t", topic] }
         let answer = try await runCommand("kcat", arguments, in: "/tmp")

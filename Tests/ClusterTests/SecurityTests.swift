@@ -74,12 +74,8 @@ extension ClusterTests {
                     try await eventually("the controller refuses a certificate: \(fault)") {
                         try await cluster.refusedCertificates > before
                     }
-                    // kcat may give up when it meets the one that is refused first.
-                    let brokers = try await eventually("brokers are listed") {
-                        let found = try await cluster.metadata().brokers.map(\.id).sorted()
-                        return found.isEmpty ? nil : found
-                    }
-                    #expect(brokers == [1, 2], "\(fault)")
+                    let brokers = try await cluster.metadata(from: cluster.broker(1)).brokers
+                    #expect(brokers.map(\.id).sorted() == [1, 2], "\(fault)")
                     late.send(SIGKILL)
                 }
                 for fault in Fault.allCases {

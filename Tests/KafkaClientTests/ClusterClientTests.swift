@@ -55,6 +55,25 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a broker that has not joined a cluster is passed over, or named`() async throws {
+        let (member, stranger) = (try await FakeBroker.start(), try await FakeBroker.start())
+        await member.create("orders", partitions: 1)
+        await stranger.with {
+            $0.mischief = { api, _ in api == .metadata ? .refuse(.rebootstrapRequired) : .none }
+        }
+        var options = ClientOptions()
+        options.retryPause = .milliseconds(5)
+        let client = ClusterClient(bootstrap: [stranger.address, member.address], options: options)
+        #expect(try await client.describe(topics: nil).topics.map(\.name) == ["orders"])
+        options.deadline = .zero
+        let alone = ClusterClient(bootstrap: [stranger.address], options: options)
+        await #expect(throws: KafkaClientError.noCluster(address: stranger.address.description)) {
+            try await alone.describe(topics: nil)
+        }
+        for client in [client, alone] { await client.close() }
+        for broker in [member, stranger] { await broker.stop() }
+    }
+
     @Test func `where no leader can be asked, nobody knows who is in sync`() async throws {
         let (broker, client) = try await Self.setUp()
         #expect(

@@ -91,7 +91,9 @@ final class FakeConnection: ChannelInboundHandler {
         switch api {
         case .apiVersions: versions(refusal).write(to: &writer, version: version)
         case .metadata:
-            try metadata(read(MetadataRequest.self)).write(to: &writer, version: version)
+            var response = try metadata(read(MetadataRequest.self))
+            if refusal == .rebootstrapRequired { response.errorCode = refusal.rawValue }
+            response.write(to: &writer, version: version)
         case .produce:
             let request = try read(ProduceRequest.self)
             produce(request, refusal).write(to: &writer, version: version)

@@ -129,6 +129,8 @@ extension KafkaClientError {
         switch self {
         case .unreachable:
             "Is a broker running there? Name another with --bootstrap HOST:PORT or --context NAME."
+        case .noCluster:
+            "Does a controller run? The broker says what it waits for: journalctl -u brokerd"
         case .timedOut, .disconnected:
             "Look at `martlet cluster status`, and at the brokers' journal: journalctl -u brokerd"
         case .unknownTopic: "`martlet topic list` shows what there is."

@@ -38,6 +38,7 @@ enum MetadataHandler {
             for: { canAnswer(body, broker.metadata) },
             atMost: rest(of: confirmationWait, request),
             then: {
+                guard broker.metadata.version > 0 else { return sendElsewhere(request) }
                 // And so is a successor: a client that heard of none would pause before it asks.
                 broker.metadata.wait(
                     for: { !topics.contains { broker.leaders.isElecting($0) } },
@@ -46,6 +47,17 @@ enum MetadataHandler {
                 )
             }
         )
+    }
+
+    /// Makes a client ask another of its bootstrap servers, because this broker knows no cluster.
+    ///
+    /// With an empty answer it would go on asking here: clients prefer a connection that is open.
+    /// - Source: KIP-1102.
+    private static func sendElsewhere(_ request: KafkaRequest) {
+        guard request.version >= 13, request.part == nil else { return request.close(.noCluster) }
+        var response = MetadataResponse()
+        response.errorCode = KafkaError.rebootstrapRequired.rawValue
+        request.answer { response.write(to: &$0, version: request.version) }
     }
 
     /// What is left of a time to wait, which the parts of a long request share.

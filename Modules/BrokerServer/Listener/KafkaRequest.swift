@@ -129,6 +129,8 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
     case userDeleted(String)
     /// The certificate names nobody whom the rules know.
     case unknownCertificate(String)
+    /// This broker knows no cluster, and closing is the only way to send the client to another one.
+    case noCluster
     /// Nothing was asked for too long.
     case idle
     /// The broker stops.
@@ -152,6 +154,7 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .loginExpired: "login_expired"
         case .userDeleted: "user_deleted"
         case .unknownCertificate: "unknown_certificate"
+        case .noCluster: "no_cluster"
         case .idle: "idle"
         case .shutdown: "shutdown"
         }
@@ -180,6 +183,7 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .userDeleted(let name): "user \(name) was deleted"
         case .unknownCertificate(let subject):
             "principal_rules make no user of the certificate's subject \"\(subject)\""
+        case .noCluster: "this broker has not joined a cluster yet, the client has to ask another"
         case .idle: "idle for too long"
         case .shutdown: "the broker stops"
         }

@@ -67,6 +67,18 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a broker that knows no cluster sends its clients to another one`() async throws {
+        let broker = try await TestBroker.start(answers: false)
+        let (newer, older) = (try await broker.client(), try await broker.client())
+        let unanswered = Task {
+            try await older.call(.metadata, 12, MetadataRequest(), MetadataResponse.self)
+        }
+        let answer = try await newer.call(.metadata, 13, MetadataRequest(), MetadataResponse.self)
+        #expect(answer.errorCode == KafkaError.rebootstrapRequired.rawValue)
+        await #expect(throws: (any Error).self) { try await unanswered.value }
+        try await broker.stop()
+    }
+
     @Test(arguments: ["", "{", "another cluster"])
     func `a copy that is of no use counts as missing`(content: String) async throws {
         let first = try await TestBroker.start()
