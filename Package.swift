@@ -9,6 +9,15 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
+/// For code whose speed no test depends on: `Tools/check` optimises all other code, and that takes
+/// three times as long.
+let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(configuration: .debug))]
+
+/// The modules that are not on the way of a record.
+let coldModules: Set = [
+    "Systemd", "Settings", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly",
+]
+
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
 func module(
     _ name: String,
@@ -20,7 +29,7 @@ func module(
         dependencies: dependencies,
         path: "Modules/\(name)",
         exclude: ["README.md"] + exclude,
-        swiftSettings: settings
+        swiftSettings: coldModules.contains(name) ? unoptimised : settings
     )
 }
 
@@ -54,7 +63,7 @@ func verb(_ name: String, _ dependencies: [Target.Dependency]) -> [Target] {
             dependencies: ["ToolSupport", arguments] + dependencies,
             path: "Tools/martlet-\(name)",
             exclude: ["Main"],
-            swiftSettings: settings
+            swiftSettings: unoptimised
         ),
         .executableTarget(
             name: "martlet-\(name)",
@@ -76,8 +85,7 @@ func tests(
         dependencies: [.init(stringLiteral: name)] + dependencies,
         path: "Tests/\(name)Tests",
         exclude: exclude,
-        // What they call is optimised; to optimise them, too, would double their compile time.
-        swiftSettings: settings + [.unsafeFlags(["-Xfrontend", "-Onone"])]
+        swiftSettings: unoptimised
     )
 }
 
@@ -243,7 +251,7 @@ let tools: [Target] = [
             "TLS", nioCore, arguments,
         ],
         path: "Tools/ToolSupport",
-        swiftSettings: settings
+        swiftSettings: unoptimised
     ),
     tool("martlet", ["Model"]),
     tool("martlet-simulate", ["Simulation", "RaftModel", arguments]),
@@ -412,14 +420,14 @@ let slowTests: [Target] = [
         dependencies: ["Certificates", "ClusterHarness"],
         path: "Tests/ClusterTests",
         exclude: ["README.md", "scripts"],
-        swiftSettings: settings
+        swiftSettings: unoptimised
     ),
     .testTarget(
         name: "ClientTests",
         dependencies: ["ClusterHarness"],
         path: "Tests/ClientTests",
         exclude: ["README.md", "scripts", "java", "go"],
-        swiftSettings: settings
+        swiftSettings: unoptimised
     ),
     .testTarget(
         name: "AttackTests",
