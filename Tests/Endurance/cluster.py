@@ -5,6 +5,7 @@ import logging
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -54,10 +55,14 @@ def until(what, holds, patience=60, pause=0.05):
 
 
 class Cluster:
-    """The daemons, with the settings of configs/ and those that a scenario changes."""
+    """The daemons, with the settings of configs/ and those that a scenario changes.
 
-    def __init__(self, binaries, home, disk=None, **settings):
+    `tools` is the folder of the `martlet bench` that makes the load, if not that of the daemons.
+    """
+
+    def __init__(self, binaries, home, disk=None, tools=None, **settings):
         self.binaries, self.home, self.disk = binaries, home, disk or home
+        self.tools = tools or binaries
         self.processes = {}
         home.mkdir(parents=True, exist_ok=True)
         for name in HTTP:
@@ -91,12 +96,12 @@ class Cluster:
                     env={k: v for k, v in os.environ.items() if k not in hidden},
                 )
 
-    def start(self, *names):
+    def start(self, *names, awaits_level=True):
         """Starts daemons, all of them if none is named, and waits until they serve."""
         self.launch(*names)
         for name in names or HTTP:
             until(f"{name} serves", lambda: self.health(name) or self.ended(name), 120)
-        if not names:
+        if not names and awaits_level:
             until("the cluster can clean logs", lambda: "uses feature level " in self.lines())
 
     def ended(self, name):
@@ -125,6 +130,12 @@ class Cluster:
 
     def data(self, name):
         return self.disk / name
+
+    def remove_data(self):
+        """Gives the disk its room back, and waits for that: it would slow down what comes next."""
+        for name in HTTP:
+            shutil.rmtree(self.data(name))
+        os.sync()
 
     def log(self, name):
         return self.home / f"{name}.log"
@@ -221,11 +232,13 @@ class Cluster:
         return until(f"all copies of {topic} are in step", complete, patience)[1]
 
     def bench(self, topic, seconds, rate, *options):
-        """Starts `martlet bench` with a steady load of 1 KiB records; see `figures`."""
+        """Starts `martlet bench` with RATE records of 1 KiB a second, or as many as possible if that
+        is None; see `figures`."""
         return subprocess.Popen(
-            [self.binaries / "martlet-bench", "--topic", topic, "--json"]
+            [self.tools / "martlet-bench", "--topic", topic, "--json"]
             + ([] if "--mode" in options else ["--mode", "produce"])
-            + ["--duration", str(seconds), "--rate", str(rate), "--bootstrap", BOOTSTRAP, *options],
+            + (["--rate", str(rate)] if rate else [])
+            + ["--duration", str(seconds), "--bootstrap", BOOTSTRAP, *options],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

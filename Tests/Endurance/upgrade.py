@@ -24,7 +24,8 @@ def forget_new_settings(cluster, former):
             text=True,
         )
         text = settings.read_text()
-        for key in re.findall(r'unknown key "(\w+)"', checked.stdout + checked.stderr):
+        said = checked.stdout + checked.stderr
+        for key in re.findall(r'unknown key "(\w+)"', said) + re.findall(r": (\w+) must be", said):
             text = re.sub(rf"(?m)^{key}:.*\n(?:  .*\n)*", "", text)
         settings.write_text(text)
 
