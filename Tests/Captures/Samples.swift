@@ -136,7 +136,8 @@ package enum Samples {
                 producerEpoch: 2,
                 coordinatorEpoch: 3,
                 isCommit: true,
-                transactionVersion: 2
+                transactionVersion: 2,
+                number: 4
             )
         ]),
         AddControllerRequest(

@@ -93,6 +93,8 @@ public struct ProducerState: Sendable {
         var timestamp: Int64 = -1
         /// The term of the coordinator that has written the latest marker; -1 without any.
         var coordinatorEpoch: Int32 = -1
+        /// The highest number that a marker of that term had.
+        var markerNumber: UInt64 = 0
         /// The first offset of the open transaction; nil if none is.
         var transactionStart: Offset?
     }
@@ -339,6 +341,8 @@ extension ProducerState {
     /// A marker is committed at `index`: what it says counts, whoever would judge otherwise now.
     mutating func commit(_ marker: TransactionMarker, index: UInt64, offset: Offset) {
         var known = takeKnown(ProducerBatch(marker), index: index)
+        let isSameTerm = known.coordinatorEpoch == marker.coordinatorEpoch
+        known.markerNumber = max(isSameTerm ? known.markerNumber : 0, marker.number)
         known.coordinatorEpoch = marker.coordinatorEpoch
         if let start = known.transactionStart {
             known.transactionStart = nil

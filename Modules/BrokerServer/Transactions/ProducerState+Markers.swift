@@ -32,13 +32,25 @@ extension ProducerState {
     func check(_ marker: TransactionMarker) -> MarkerVerdict {
         guard let standing = standing(of: marker.producerID) else { return .write }
         if marker.coordinatorEpoch < standing.coordinatorEpoch { return .coordinatorFenced }
+        if isCommitted(marker) { return .repeated }
         if marker.producerEpoch < standing.epoch { return .epochFenced }
         guard marker.producerEpoch == standing.epoch else { return .write }
         let hasOwnEpoch = marker.transactionVersion >= 2
         // It was sent before the transaction that is open now began.
         if standing.isOpen { return hasOwnEpoch ? .epochFenced : .write }
+        // The log has to know its number, even if the transaction has no records here.
+        guard marker.number == 0 else { return .write }
         let isRepeated = hasOwnEpoch || marker.coordinatorEpoch == standing.coordinatorEpoch
         return isRepeated ? .repeated : .write
+    }
+
+    /// Whether a marker's number says that it has ended its transaction already.
+    ///
+    /// Markers that are not committed need no look: the next transaction begins only after that.
+    private func isCommitted(_ marker: TransactionMarker) -> Bool {
+        guard marker.number > 0, let known = committed[marker.producerID] else { return false }
+        return marker.coordinatorEpoch == known.coordinatorEpoch
+            && marker.number <= known.markerNumber
     }
 
     /// The transactions that have not ended, in the order in which they began.

@@ -4,9 +4,9 @@ import NIOCore
 
 /// Transactions as a part of a saved `PartitionState`.
 ///
-/// - Shape: count 4, producers that have had markers: id 8, coordinator epoch 4; count 4, open
-///   transactions: producer id 8, first offset 8, start time 8; count 4, aborted ones: producer id
-///   8, first offset 8, last offset 8, last stable offset 8. Big endian.
+/// - Shape: count 4, producers that have had markers: id 8, coordinator epoch 4, marker's number 8;
+///   count 4, open transactions: producer id 8, first offset 8, start time 8; count 4, aborted
+///   ones: producer id 8, first offset 8, last offset 8, last stable offset 8. Big endian.
 extension ProducerState {
     /// Whether the log has had any transaction.
     var hasTransactions: Bool {
@@ -18,7 +18,7 @@ extension ProducerState {
         let marked = committed.filter { $0.value.coordinatorEpoch >= 0 }
         buffer.writeInteger(UInt32(marked.count))
         for (id, producer) in marked.sorted(by: { $0.key < $1.key }) {
-            buffer.writeMultipleIntegers(id, producer.coordinatorEpoch)
+            buffer.writeMultipleIntegers(id, producer.coordinatorEpoch, producer.markerNumber)
         }
         buffer.writeInteger(UInt32(transactions.open.count))
         for transaction in transactions.open {
@@ -45,10 +45,14 @@ extension TransactionHistory {
     init?(reading buffer: inout ByteBuffer, into producers: inout [Int64: ProducerState.Producer]) {
         guard let markedCount = buffer.readInteger(as: UInt32.self) else { return nil }
         for _ in 0..<markedCount {
-            guard let (id, epoch) = buffer.readMultipleIntegers(as: (Int64, Int32).self),
+            guard
+                let (id, epoch, number) = buffer.readMultipleIntegers(
+                    as: (Int64, Int32, UInt64).self
+                ),
                 producers[id] != nil
             else { return nil }
             producers[id]?.coordinatorEpoch = epoch
+            producers[id]?.markerNumber = number
         }
         guard let openCount = buffer.readInteger(as: UInt32.self) else { return nil }
         var open: [Open] = []

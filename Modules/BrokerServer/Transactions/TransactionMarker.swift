@@ -5,6 +5,7 @@ import RecordBatch
 ///
 /// - Shape of the batch: Kafka's: one record, whose key is version 2 and type 2 (0 aborted, 1
 ///   committed), and whose value is version 2 and coordinator epoch 4. It has no sequence number.
+///   What Kafka does not store is in a header: `martlet-number`, 8 bytes.
 /// - Source: Kafka's `ControlRecordType` and `EndTransactionMarker`.
 struct TransactionMarker: Equatable, Sendable {
     /// The producer whose transaction ends.
@@ -19,9 +20,16 @@ struct TransactionMarker: Equatable, Sendable {
     ///
     /// It is not in the log: only the leader needs it, to judge the epoch.
     var transactionVersion: Int8 = 1
+    /// Grows with each transaction that a coordinator ends in its term; 0 if there is none.
+    ///
+    /// Older clients have one epoch for many transactions. Nothing but this number tells a marker
+    /// that the network has held up from the one of the producer's next transaction.
+    var number: UInt64 = 0
 }
 
 extension TransactionMarker {
+    private static let numberHeader = Array("martlet-number".utf8)
+
     /// The marker as a record batch.
     ///
     /// - Parameter time: Unix milliseconds.
@@ -30,7 +38,13 @@ extension TransactionMarker {
         builder.producer = (producerID, producerEpoch, -1)
         builder.attributes = [.transactional, .control]
         let epoch = withUnsafeBytes(of: coordinatorEpoch.bigEndian) { Array($0) }
-        builder.append(key: [0, 0, 0, isCommit ? 1 : 0], value: [0, 0] + epoch, timestamp: time)
+        let numberBytes = withUnsafeBytes(of: number.bigEndian) { Array($0) }
+        builder.append(
+            key: [0, 0, 0, isCommit ? 1 : 0],
+            value: [0, 0] + epoch,
+            headers: number == 0 ? [] : [Record.Header(key: Self.numberHeader, value: numberBytes)],
+            timestamp: time
+        )
         return builder.build()
     }
 
@@ -50,5 +64,7 @@ extension TransactionMarker {
         producerEpoch = header.producerEpoch
         coordinatorEpoch = value[2..<6].reduce(0) { $0 << 8 | Int32($1) }
         isCommit = key[3] == 1
+        let numberBytes = record.headers.first { $0.key == Self.numberHeader }?.value ?? []
+        if numberBytes.count == 8 { number = numberBytes.reduce(0) { $0 << 8 | UInt64($1) } }
     }
 }

@@ -128,7 +128,8 @@ extension EndedTransaction {
             producerEpoch: marker.producerEpoch,
             coordinatorEpoch: marker.coordinatorEpoch,
             isCommit: marker.isCommit,
-            transactionVersion: marker.transactionVersion
+            transactionVersion: marker.transactionVersion,
+            number: marker.number
         )
     }
 }
@@ -140,7 +141,8 @@ extension TransactionMarker {
             producerEpoch: ended.producerEpoch,
             coordinatorEpoch: ended.coordinatorEpoch,
             isCommit: ended.isCommit,
-            transactionVersion: ended.transactionVersion
+            transactionVersion: ended.transactionVersion,
+            number: ended.number ?? 0
         )
     }
 }

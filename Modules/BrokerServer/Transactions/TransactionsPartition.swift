@@ -92,6 +92,8 @@ final class TransactionsPartition {
     private var deadlines: [String: NIODeadline] = [:]
     /// The partitions that have not committed the end of their transaction yet, by id.
     private var untold: [String: PartitionsByTopic] = [:]
+    /// The last number that a marker was given.
+    private var markerNumber: UInt64 = 0
     private var nextTimeoutCheck = NIODeadline.distantFuture
     private var nextExpirationCheck = NIODeadline.distantFuture
 
@@ -370,7 +372,11 @@ extension TransactionsPartition {
     /// Tells every partition of a transaction how it has ended.
     private func tell(_ metadata: TransactionMetadata, of id: String, _ term: Term) {
         untold[id] = metadata.partitions
-        let marker = metadata.marker(term: term)
+        var marker = metadata.marker(term: term)
+        if marker.transactionVersion < 2 {
+            markerNumber += 1
+            marker.number = markerNumber
+        }
         for (topic, numbers) in metadata.partitions.sorted(by: { $0.key < $1.key }) {
             for number in numbers.sorted() {
                 let ending = TransactionEnding(

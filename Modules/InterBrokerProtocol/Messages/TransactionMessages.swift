@@ -14,6 +14,8 @@ public struct EndedTransaction: Codable, Equatable, Sendable {
     public var isCommit: Bool
     /// 2 if each transaction has an epoch of its own, else 1.
     public var transactionVersion: Int8
+    /// Grows with each transaction that the coordinator ends in its term; nil or 0 for none.
+    public var number: UInt64?
 
     /// Makes a value from its fields.
     public init(
@@ -22,7 +24,8 @@ public struct EndedTransaction: Codable, Equatable, Sendable {
         producerEpoch: Int16,
         coordinatorEpoch: Int32,
         isCommit: Bool,
-        transactionVersion: Int8
+        transactionVersion: Int8,
+        number: UInt64? = nil
     ) {
         self.group = group
         self.producerID = producerID
@@ -30,6 +33,7 @@ public struct EndedTransaction: Codable, Equatable, Sendable {
         self.coordinatorEpoch = coordinatorEpoch
         self.isCommit = isCommit
         self.transactionVersion = transactionVersion
+        self.number = number
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -39,6 +43,7 @@ public struct EndedTransaction: Codable, Equatable, Sendable {
         case coordinatorEpoch = "coordinator_epoch"
         case isCommit = "is_commit"
         case transactionVersion = "transaction_version"
+        case number
     }
 }
 

@@ -30,14 +30,16 @@ struct DrawnLog {
         producer: Int64 = 7,
         coordinator: Int32 = 3,
         commits: Bool = true,
-        version: Int8 = 1
+        version: Int8 = 1,
+        number: UInt64 = 0
     ) -> TransactionMarker {
         TransactionMarker(
             producerID: producer,
             producerEpoch: epoch,
             coordinatorEpoch: coordinator,
             isCommit: commits,
-            transactionVersion: version
+            transactionVersion: version,
+            number: number
         )
     }
 
@@ -153,6 +155,32 @@ struct DrawnLog {
         }
     }
 
+    /// A call that got no answer may still arrive, when the marker has long been sent again.
+    @Test(arguments: [true, false])
+    func `a late marker does not end the next transaction of an older client`(
+        hasRecords: Bool
+    ) throws {
+        var log = Log()
+        log.write(Log.batch(0))
+        log.write(Log.marker(number: 3))
+        if hasRecords { log.write(Log.batch(1)) }
+        let late = Log.marker(number: 4)
+        #expect(log.state.check(late) == .write)
+        log.write(late)
+        log.write(Log.batch(hasRecords ? 2 : 1))
+        let restarted = try #require(PartitionState(log.saved, producersMax: 20_000)).producers
+        for state in [log.state, restarted] {
+            #expect(state.check(late) == .repeated)
+            #expect(state.check(Log.marker(number: 3)) == .repeated)
+            #expect(state.check(Log.marker(commits: false, number: 5)) == .write)
+            // Each coordinator counts for itself.
+            #expect(state.check(Log.marker(coordinator: 4, number: 1)) == .write)
+        }
+        log.write(Log.marker(coordinator: 4, number: 1))
+        #expect(log.state.check(Log.marker(coordinator: 4, number: 2)) == .write)
+        #expect(log.state.check(late) == .coordinatorFenced)
+    }
+
     @Test func `producers with an open transaction are never forgotten`() {
         var state = ProducerState(producersMax: 10)
         state.commit(Log.batch(0, producer: 1), index: 1, baseOffset: 1)
@@ -184,6 +212,8 @@ struct DrawnLog {
         // The record's length, attributes and deltas; key and value with their lengths; no headers.
         let record: [UInt8] = [32, 0, 0, 0, 8, 0, 0, 0, 0, 12, 0, 0, 127, 255, 255, 255, 0]
         #expect(Array(batch[61...]) == record)
+        let numbered = Log.marker(number: 1 << 40 + 5)
+        #expect(TransactionMarker(batch: numbered.batch(time: 5)) == numbered)
         for count in 0..<batch.count {
             #expect(TransactionMarker(batch: Array(batch[..<count])) == nil)
         }

@@ -75,7 +75,7 @@ final class SimulatedWire: RaftSender, BrokerAccess {
         }
         simulation.after(Self.patience) { end(nil) }
         let own = host.id
-        simulation.transmit(from: own, to: target.id) { [unowned simulation] broker in
+        simulation.call(from: own, to: target.id) { [unowned simulation] broker in
             let answer: ([Int16]) -> Void = { codes in
                 simulation.transmit(from: target.id, to: own) { _ in
                     end(TransactionErrorsResponse(errorCodes: codes) as? Request.Response)

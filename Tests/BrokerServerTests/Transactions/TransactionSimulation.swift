@@ -217,6 +217,18 @@ extension TransactionSimulation {
         }
     }
 
+    /// Brings a call from one broker to another.
+    ///
+    /// It has a connection of its own, so it may arrive long after its caller has given up.
+    func call(from sender: Int32, to receiver: Int32, _ deliver: @escaping (Broker) -> Void) {
+        guard isStormy, random.oneIn(60) else {
+            return transmit(from: sender, to: receiver, deliver)
+        }
+        after(UInt64(3_000_000 + random.below(2_000_000))) { [unowned self] in
+            self.transmit(from: sender, to: receiver, deliver)
+        }
+    }
+
     private func isCut(_ one: Int32, _ other: Int32) -> Bool {
         isolated.contains(one) || isolated.contains(other)
     }

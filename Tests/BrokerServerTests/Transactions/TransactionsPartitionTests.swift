@@ -80,6 +80,18 @@ import Testing
         #expect(driver.markers.sent.count == 4)
     }
 
+    @Test func `the transactions of an older client have markers with growing numbers`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let producer = driver.begin()
+        for number in 1...2 as ClosedRange<UInt64> {
+            _ = driver.perform(.add(producer, ["t": [0, 1]], clientVersion: 0))
+            _ = driver.perform(.end(producer, commits: true, clientVersion: 0))
+            #expect(driver.markers.sent.map(\.ending.marker.number) == [number, number])
+            driver.markers.commitAll()
+        }
+    }
+
     @Test func `a coordinator that is cut off does not vouch for a transaction`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
