@@ -45,7 +45,11 @@ extension Partition {
         confirmations.void(marker.producerID)
         switch producers.check(marker) {
         case .coordinatorFenced: completion(.transactionCoordinatorFenced)
-        case .epochFenced: completion(.invalidProducerEpoch)
+        case .epochFenced:
+            // Coordinators take this for final, so what has fenced the marker must be committed.
+            replica.confirm(highWatermark, .committed) {
+                completion($0.kafkaError == .none ? .invalidProducerEpoch : $0.kafkaError)
+            }
         case .repeated:
             // The first one may still be on its way.
             replica.confirm(highWatermark, .committed) { completion($0.kafkaError) }

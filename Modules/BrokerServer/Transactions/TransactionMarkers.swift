@@ -92,7 +92,10 @@ final class TransactionMarkers: TransactionMarkerSender {
 
     private func ended(_ delivery: Delivery, _ error: KafkaError) {
         guard delivery.isWanted() else { return }
-        if error == .none { delivery.completion() } else { fail(delivery, error) }
+        // A newer epoch enters a partition only while the older one has nothing open there. Any
+        // client can write one, and the transactional id would wait for this partition for ever.
+        guard error == .none || error == .invalidProducerEpoch else { return fail(delivery, error) }
+        delivery.completion()
     }
 
     private func fail(_ delivery: Delivery, _ error: KafkaError) {

@@ -144,6 +144,7 @@ func transactionalBatch(
         stage.send([transactionalBatch("late", 0)])
         #expect(try stage.answers() == [[47, -1]])
         #expect(stage.verifier.questions.isEmpty)
+        #expect(stage.end(DrawnLog.marker()) == .invalidProducerEpoch)
         stage.manual.close()
     }
 

@@ -136,6 +136,20 @@ import Testing
         stage.manual.close()
     }
 
+    @Test func `a partition that knows a newer epoch of the producer has nothing to end`() throws {
+        let stage = try Stage()
+        stage.end()
+        stage.manual.settle()
+        stage.others.calls.last?.answer([KafkaError.invalidProducerEpoch.rawValue])
+        #expect(stage.told == [7])
+        // A newer coordinator has to end it by itself.
+        stage.end(producer: 8)
+        stage.manual.settle()
+        stage.others.calls.last?.answer([KafkaError.transactionCoordinatorFenced.rawValue])
+        #expect(stage.told == [7])
+        stage.manual.close()
+    }
+
     @Test func `a topic counts as deleted only when the controllers had nothing newer`() throws {
         let stage = try Stage()
         stage.end("gone")
