@@ -169,6 +169,26 @@ struct FetchItem: Sendable {
         return end
     }
 
+    /// Notes how the partition is at the moment of the answer; returns how many of the bytes that
+    /// were found are not sent.
+    mutating func finish(with partition: Partition, readsCommitted: Bool) -> Int {
+        highWatermark = partition.highWatermark.rawValue
+        logStartOffset = partition.logStartOffset.rawValue
+        lastStableOffset = partition.lastStableOffset.rawValue
+        guard readsCommitted else { return 0 }
+        if offset.rawValue < logStartOffset, bytes > 0 {
+            // They were deleted during a read from disk: nobody knows now which ones were aborted.
+            let found = bytes
+            clear()
+            error = .offsetOutOfRange
+            return found
+        }
+        if partition.hasAbortedTransactions, let end = endOffset {
+            aborted = partition.abortedTransactions(from: offset, to: end)
+        }
+        return 0
+    }
+
     /// Forgets what was found.
     mutating func clear() { (batches, records, isCold, aborted) = ([], nil, false, []) }
 }

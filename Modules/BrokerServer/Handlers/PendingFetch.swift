@@ -122,13 +122,8 @@ final class PendingFetch: WaitingFetch {
 
     private func answer() {
         for (place, partition) in partitions.enumerated() {
-            items[place].highWatermark = partition?.highWatermark.rawValue ?? -1
-            items[place].logStartOffset = partition?.logStartOffset.rawValue ?? -1
-            items[place].lastStableOffset = partition?.lastStableOffset.rawValue ?? -1
-            guard limits.readsCommitted, let partition, partition.hasAbortedTransactions,
-                let end = items[place].endOffset
-            else { continue }
-            items[place].aborted = partition.abortedTransactions(from: items[place].offset, to: end)
+            guard let partition else { continue }
+            bytes -= items[place].finish(with: partition, readsCommitted: limits.readsCommitted)
         }
         switch asker {
         case .client(let request, let session):

@@ -148,6 +148,23 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `aborted records that are deleted during a read are not sent as committed`() throws {
+        let stage = try Stage()
+        stage.send([transactionalBatch("aborted", 0)])
+        stage.verifier.answer(.none)
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        var item = FetchItem(FetchedTopic(name: "t"), FetchRequest.FetchTopic.FetchPartition())
+        item.records = transactionalBatch("aborted", 0)
+        var early = item
+        let kept = early.finish(with: stage.partition, readsCommitted: true)
+        #expect(kept == 0 && early.aborted.map(\.firstOffset) == [0])
+        stage.partition.deleteRecords(before: -1) { _ in }
+        stage.manual.settle()
+        let dropped = item.finish(with: stage.partition, readsCommitted: true)
+        #expect(dropped == early.bytes && item.bytes == 0 && item.error == .offsetOutOfRange)
+        stage.manual.close()
+    }
+
     @Test func `a coordinator's trouble is retried, and no batch overtakes another`() throws {
         let stage = try Stage()
         stage.send([transactionalBatch("0", 0), transactionalBatch("1", 1)])
