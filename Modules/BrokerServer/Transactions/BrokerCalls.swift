@@ -19,6 +19,7 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
 
     private let eventLoop: any EventLoop
     private let send: Send
+    private let textBytes: (Question) -> Int
     private var waiting: [BrokerID: Deque<Waiting>] = [:]
     /// The brokers that are being asked, or are at the end of this turn.
     private var asked: Set<BrokerID> = []
@@ -26,8 +27,18 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     /// Questions for one broker that wait; more fail at once.
     private static var waitingMax: Int { 100_000 }
 
-    init(eventLoop: any EventLoop, send: @escaping Send) {
+    /// The bytes of texts after which a call takes no more questions: JSON may need six for each,
+    /// and a call that is too large would fail for all of them.
+    private static var textBytesMax: Int { 1 << 20 }
+
+    /// - Parameter textBytes: how long the texts of a question are that clients choose.
+    init(
+        eventLoop: any EventLoop,
+        textBytes: @escaping (Question) -> Int = { _ in 0 },
+        send: @escaping Send
+    ) {
         self.eventLoop = eventLoop
+        self.textBytes = textBytes
         self.send = send
     }
 
@@ -50,7 +61,13 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
             asked.remove(broker)
             return
         }
-        let batch = Array(all.prefix(TransactionErrorsResponse.countMax))
+        var taken: [Waiting] = []
+        var bytes = 0
+        for one in all.prefix(TransactionErrorsResponse.countMax) where bytes < Self.textBytesMax {
+            taken.append(one)
+            bytes += textBytes(one.question)
+        }
+        let batch = taken
         waiting[broker]?.removeFirst(batch.count)
         send(broker, batch.map(\.question)) { [weak self] answers in
             let isWhole = answers?.count == batch.count

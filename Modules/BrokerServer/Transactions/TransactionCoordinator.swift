@@ -100,8 +100,7 @@ final class TransactionCoordinator {
 
     /// The partition that an id belongs to; `notCoordinator` if it is not hosted here.
     private func partition(of id: String) -> Result<TransactionsPartition, KafkaError> {
-        // Texts of a record have 16-bit lengths.
-        guard !id.isEmpty, id.utf8.count <= Int(Int16.max) else { return .failure(.invalidRequest) }
+        guard TransactionRules.isValid(id: id) else { return .failure(.invalidRequest) }
         guard let count = partitionCount(), count > 0 else {
             return .failure(.coordinatorNotAvailable)
         }

@@ -8,6 +8,8 @@ public struct TransactionCoordinatorSettings: Sendable {
     public var idExpiration: TimeAmount = .hours(7 * 24)
     /// Transactional ids of one partition of `__transaction_state`; 50,000.
     public var idsMax = 50_000
+    /// The bytes of these ids together; 8 MiB.
+    public var idBytesMax = 8 << 20
     /// How long a request waits for a change that is under way before its client is told to ask
     /// again; 500 ms.
     public var waitMax: TimeAmount = .milliseconds(500)

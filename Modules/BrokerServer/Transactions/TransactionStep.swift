@@ -65,6 +65,9 @@ enum TransactionRules {
     /// The most that the partitions of one transaction may take in its record, in bytes.
     static let partitionBytesMax = 900_000
 
+    /// Whether a text can be a transactional id: those of a record have 16-bit lengths.
+    static func isValid(id: String) -> Bool { (1...Int(Int16.max)).contains(id.utf8.count) }
+
     /// Says what has to happen.
     ///
     /// - Parameters:

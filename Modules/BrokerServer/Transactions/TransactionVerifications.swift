@@ -12,9 +12,14 @@ final class TransactionVerifications: TransactionVerifier {
 
     init(_ broker: Broker) {
         self.broker = broker
-        calls = BrokerCalls(eventLoop: broker.eventLoop) { [unowned broker] target, all, done in
-            broker.call(target, VerifyTransactionsRequest(partitions: all)) { done($0?.errorCodes) }
-        }
+        calls = BrokerCalls(
+            eventLoop: broker.eventLoop,
+            textBytes: { $0.transactionalID.utf8.count },
+            send: { [unowned broker] target, all, done in
+                let request = VerifyTransactionsRequest(partitions: all)
+                broker.call(target, request) { done($0?.errorCodes) }
+            }
+        )
     }
 
     func verify(
@@ -26,6 +31,9 @@ final class TransactionVerifications: TransactionVerifier {
         adds: Bool,
         completion: @escaping (KafkaError) -> Void
     ) {
+        guard TransactionRules.isValid(id: transactionalID) else {
+            return completion(.invalidRequest)
+        }
         broker.shard.transactionWatch.note(transactionalID, of: producerID)
         let question = VerifiedPartition(
             transactionalID: transactionalID,

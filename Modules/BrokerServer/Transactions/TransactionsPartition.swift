@@ -84,6 +84,8 @@ final class TransactionsPartition {
 
     private weak var log: (any TransactionStateLog)?
     private let surroundings: Surroundings
+    /// The bytes of all ids in `store`.
+    private var idBytes = 0
     /// The ids with a change under way, and whether it only adds partitions.
     private var changing: [String: Bool] = [:]
     private var parked: [String: Deque<Job>] = [:]
@@ -151,7 +153,9 @@ final class TransactionsPartition {
 extension TransactionsPartition {
     func replay(_ batch: [UInt8]) {
         unreadableRecords += TransactionRecordCodec.read(batch) {
+            let count = store.count
             store[$0.transactionalID] = $0.metadata
+            idBytes += (store.count - count) * $0.transactionalID.utf8.count
         }
     }
 
@@ -169,7 +173,7 @@ extension TransactionsPartition {
     }
 
     func restore(_ batches: [[UInt8]]) {
-        store = [:]
+        (store, idBytes) = ([:], 0)
         for batch in batches { replay(batch) }
     }
 
@@ -190,7 +194,7 @@ extension TransactionsPartition {
 
     func stopped() {
         unload(to: .away)
-        store = [:]
+        (store, idBytes) = ([:], 0)
     }
 
     /// Forgets what belongs to a term; whoever waits must look for the coordinator again.
@@ -231,7 +235,8 @@ extension TransactionsPartition {
         if let error = unavailable { return job.refuse(error) }
         let current = store[job.id]
         guard isFree(job.id) || isKnown(job, current) else { return park(job) }
-        if current == nil, store.count >= settings.idsMax, case .initialize = job.request {
+        let isFull = store.count >= settings.idsMax || idBytes >= settings.idBytesMax
+        if current == nil, isFull, case .initialize = job.request {
             return job.refuse(.policyViolation)
         }
         let now = surroundings.clock().unixMilliseconds

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
+import NIOEmbedded
 import Testing
 
 @testable import BrokerServer
@@ -109,6 +110,37 @@ import Testing
         #expect(stage.others.calls.last?.markers.map(\.producerID) == [3, 4])
         stage.others.calls[1].answer([0, 0])
         #expect(stage.told == [1, 2, 3, 4] && stage.others.calls.count == 2)
+        stage.manual.close()
+    }
+
+    @Test func `questions with long texts do not make a call too large for all`() {
+        let loop = EmbeddedEventLoop()
+        var counts: [Int] = []
+        let calls = BrokerCalls<Int, Int>(
+            eventLoop: loop,
+            textBytes: { $0 },
+            send: { _, questions, answer in
+                counts.append(questions.count)
+                answer(questions)
+            }
+        )
+        for _ in 0..<100 { calls.ask(32 << 10, of: 2) { _ in } }
+        loop.run()
+        #expect(counts == [32, 32, 32, 4])
+    }
+
+    @Test func `an id that cannot be is sent to no coordinator`() throws {
+        let stage = try Stage()
+        var answer: KafkaError?
+        stage.manual.broker.shard.transactionVerifier?.verify(
+            String(repeating: "x", count: 32 << 10),
+            producerID: 7,
+            epoch: 0,
+            topic: "far",
+            partition: 0,
+            adds: true
+        ) { answer = $0 }
+        #expect(answer == .invalidRequest)
         stage.manual.close()
     }
 

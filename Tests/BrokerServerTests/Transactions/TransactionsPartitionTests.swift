@@ -210,6 +210,18 @@ import Testing
         #expect(alone.initialize().value?.error == .coordinatorNotAvailable)
     }
 
+    @Test func `long ids take only so much memory, until they are forgotten`() {
+        let driver = TransactionsPartitionDriver { $0.idBytesMax = 100 }
+        driver.log.lead(term: 1)
+        let long = String(repeating: "x", count: 60)
+        for id in [long + "1", long + "1", long + "2", long + "1"] {
+            #expect(driver.initialize(of: id).value?.error == KafkaError.none)
+        }
+        #expect(driver.initialize(of: "y").value?.error == .policyViolation)
+        driver.wait(milliseconds: 8 * 86_400_000)
+        #expect(driver.initialize(of: "y").value?.error == KafkaError.none)
+    }
+
     @Test func `what is stored survives its records and a saved state`() {
         var metadata = TransactionRulesTests.stored(.ongoing, epoch: 3, lastEpoch: 2)
         metadata.previousProducerID = 4
