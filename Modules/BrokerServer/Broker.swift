@@ -196,6 +196,7 @@ public final class Broker {
     /// Begins the regular work, at every tick of the Raft groups: deadlines of requests and of
     /// consumer groups, reassignments, idle connections.
     public func startTicking() {
+        shard.awaitLeaders()
         manager.onTick { [weak self] ticks in self?.tick(ticks) }
         manager.startScrubbing(every: options.scrubPeriod)
     }

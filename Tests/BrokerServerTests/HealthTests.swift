@@ -3,6 +3,7 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
+import Raft
 import RaftHost
 import Testing
 
@@ -85,6 +86,33 @@ import Testing
         #expect(try await leader(broker) == 2)
         try await silence(2, broker)
         #expect(try await leader(broker) == nil)
+        try await broker.stop()
+    }
+
+    /// librdkafka asks once when a leader dies, and may keep to the answer for five minutes.
+    @Test func `a broker that has just started names no leader that it has not heard`() async throws
+    {
+        let before = try await started([1, 2, 3])
+        try await before.stop()
+        let broker = try await TestBroker.start(after: before)
+        let reported = NodeID(broker: 2, incarnation: 1)
+        try await spread(leader: reported, broker)
+        try await broker.reference.run { broker in
+            guard let partition = broker.shard.table.all.first, partition.unledSince != nil else {
+                Issue.record("the replica does not wait for a leader")
+                return
+            }
+            // After a while it may be this broker that is cut off.
+            partition.unledSince = .now() - .seconds(4)
+            #expect(broker.leaders.leader(of: 1001)?.node == reported)
+            partition.unledSince = .now()
+            #expect(broker.leaders.leader(of: 1001)?.node == nil)
+            #expect(broker.leaders.isElecting("orders"), "Metadata waits")
+            partition.leadershipChanged(
+                Leadership(role: .follower, term: 1, leader: reported, isConfirmed: false)
+            )
+            #expect(!partition.awaitsFirstLeader)
+        }
         try await broker.stop()
     }
 

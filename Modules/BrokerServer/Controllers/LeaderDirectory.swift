@@ -15,14 +15,15 @@ struct LeaderDirectory {
 
     /// The leader of a group: as its own replica sees it where that is newer, or as reported.
     ///
-    /// Nil while the replica here knows that the reported leader has gone. A replica that has
-    /// followed nobody for long may itself be cut off: then the report counts, unless it says that
-    /// this broker leads.
+    /// Nil while the replica here knows that the reported leader has gone, or has just started and
+    /// cannot know. A replica that has followed nobody for long may itself be cut off: then the
+    /// report counts, unless it says that this broker leads.
     func leader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
         let reported = metadata.leader(of: group)
         let others = reported?.node.broker == brokerID ? nil : reported
         let partition = shard.table.partition(of: group)
         let summary = partition == nil ? elsewhere[group] : nil
+        if partition?.awaitsFirstLeader ?? summary?.awaitsFirstLeader ?? false { return nil }
         guard let own = partition?.leadership ?? summary?.leadership,
             own.term >= reported?.term ?? 0
         else { return others }
@@ -52,7 +53,7 @@ struct LeaderDirectory {
     /// Whether a topic's next leaders are about to be known.
     func isElecting(_ topic: String) -> Bool {
         let isElecting = shard.table.topic(named: topic)?.partitions.contains {
-            $0?.isElecting ?? false
+            $0?.isElecting == true || $0?.awaitsFirstLeader == true
         }
         return isElecting == true || elsewhere.isElecting(topic)
     }

@@ -112,6 +112,8 @@ public final class Partition {
     var turnedAway = RecentRejections()
     /// When the last leader went, while no other is known to lead.
     private var vacantSince: NIODeadline?
+    /// When the broker began to serve, while this replica has heard of no leader since its start.
+    var unledSince: NIODeadline?
     /// A vacancy that lasts longer may be this replica's own trouble: others know better.
     private static let electionMax = TimeAmount.seconds(3)
     /// A leader that is not heard for so many ticks will hardly be heard again.
@@ -172,6 +174,12 @@ public final class Partition {
         guard leadership.leader != .none, let replica else { return false }
         return Self.silentTicks.contains(replica.leaderSilence)
     }
+
+    /// Whether the broker has started a moment ago, and no leader has reached this replica yet.
+    ///
+    /// The leader that the controllers name may have died meanwhile, and this replica would not
+    /// have noticed.
+    var awaitsFirstLeader: Bool { unledSince.map { .now() < $0 + Self.electionMax } ?? false }
 
     /// Names the rest of a replica of which there is no news until it ends; nil if there may be.
     var restNumber: UInt64? { replica?.restNumber(silence: Self.silentTicks.lowerBound - 1) }
@@ -296,6 +304,7 @@ extension Partition: StateMachine {
     public func leadershipChanged(_ new: Leadership) {
         let old = leadership
         leadership = new
+        if new.leader != .none { unledSince = nil }
         if new.leader != .none, !new.isLeader || new.isConfirmed {
             vacantSince = nil
         } else if old.leader != .none, vacantSince == nil {

@@ -8,13 +8,16 @@ struct PartitionSummary: Equatable, Sendable {
     let leadership: Leadership
     /// Whether the next leader is about to be known.
     let isElecting: Bool
+    /// As in `Partition`.
+    let awaitsFirstLeader: Bool
     /// The replicas that keep up, if this broker's one leads.
     let inSync: [NodeID]?
 
     init(_ partition: Partition) {
         identity = partition.identity
         leadership = partition.leadership
-        isElecting = partition.isElecting
+        awaitsFirstLeader = partition.awaitsFirstLeader
+        isElecting = partition.isElecting || awaitsFirstLeader
         inSync = partition.inSyncNodesIfLeader
     }
 }

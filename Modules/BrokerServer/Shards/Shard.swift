@@ -196,6 +196,14 @@ extension Shard {
         )
     }
 
+    /// Notes which replicas have heard of no leader yet, when the broker begins to serve.
+    func awaitLeaders() {
+        for partition in table.all where partition.leadership.leader == .none {
+            partition.unledSince = .now()
+            announce(partition.identity.group)
+        }
+    }
+
     /// Lets a group's only voter lead it, in a term that nobody has seen.
     func leadAlone(_ group: RaftGroupID, at term: Term) throws {
         if term < options.lastTerm, manager.replica(group)?.isSuspect == false {
