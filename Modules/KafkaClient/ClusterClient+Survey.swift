@@ -137,7 +137,8 @@ extension ClusterClient {
             HangingTransaction(
                 partition: PartitionName($0.topic, $0.partition),
                 producerID: $0.producerId,
-                offset: $0.startOffset
+                offset: $0.startOffset,
+                transactionalID: $0.transactionalId.isEmpty ? nil : $0.transactionalId
             )
         }
         condition.isPartial = response.isPartial

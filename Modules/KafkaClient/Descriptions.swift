@@ -49,9 +49,17 @@ public struct HangingTransaction: Equatable, Sendable {
     public var producerID: Int64
     /// The offset of its first record, where readers wait.
     public var offset: Int64
+    /// The `transactional.id` of its producer; nil if the partition's leader does not tell.
+    public var transactionalID: String?
 
     /// Describes a transaction.
-    public init(partition: PartitionName, producerID: Int64, offset: Int64) {
+    public init(
+        partition: PartitionName,
+        producerID: Int64,
+        offset: Int64,
+        transactionalID: String?
+    ) {
+        self.transactionalID = transactionalID
         self.partition = partition
         self.producerID = producerID
         self.offset = offset

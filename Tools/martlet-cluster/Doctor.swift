@@ -112,9 +112,10 @@ struct Finding: Encodable {
     private static func transactions(_ report: ClusterReport) -> [Finding] {
         report.cluster.brokers.flatMap { $0.condition?.hangingTransactions ?? [] }.map { found in
             let place = "\(found.partition.topic)/\(found.partition.partition)"
+            let name = found.transactionalID.map { " with the transactional.id \($0)" } ?? ""
             return Finding(
                 what: "Readers of committed records of \(place) wait at offset \(found.offset): "
-                    + "nobody ends the transaction of producer \(found.producerID).",
+                    + "nobody ends the transaction of producer \(found.producerID)\(name).",
                 advice: "Bring back brokers that are away. If it stays: "
                     + "martlet txn abort --partition \(place) --start-offset \(found.offset)",
                 problem: .hangingTransaction(

@@ -60,6 +60,9 @@ enum DescribeClusterHandler {
             one.partition = found.partition
             one.producerId = found.transaction.producerID
             one.startOffset = found.transaction.firstOffset.rawValue
+            if let id = found.transactionalID, request.access.sees(.transactionalID(id)) {
+                one.transactionalId = id
+            }
             return one
         }
         request.answer { response.write(to: &$0, version: request.version) }

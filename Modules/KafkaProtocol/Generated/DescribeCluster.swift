@@ -242,6 +242,8 @@ public struct DescribeClusterResponse: KafkaMessage {
         public var producerId: Int64 = 0
         /// `startOffset`, in all versions.
         public var startOffset: Int64 = 0
+        /// `transactionalId`, in all versions.
+        public var transactionalId: String = ""
 
         /// All fields at their defaults.
         public init() {}
@@ -253,6 +255,7 @@ public struct DescribeClusterResponse: KafkaMessage {
             partition = try reader.readInteger(as: Int32.self)
             producerId = try reader.readInteger(as: Int64.self)
             startOffset = try reader.readInteger(as: Int64.self)
+            transactionalId = try reader.readString(flexible: flexible)
             if flexible { try reader.skipTaggedFields() }
         }
 
@@ -263,6 +266,7 @@ public struct DescribeClusterResponse: KafkaMessage {
             writer.writeInteger(partition)
             writer.writeInteger(producerId)
             writer.writeInteger(startOffset)
+            writer.writeString(transactionalId, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

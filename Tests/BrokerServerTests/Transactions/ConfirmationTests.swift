@@ -165,6 +165,35 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `tools hear whose transaction nobody ends`() throws {
+        let stage = try Stage()
+        let shard = stage.manual.broker.shard
+        shard.transactionWatch.note("payments", of: 7)
+        stage.send([transactionalBatch("open", 0)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 0]])
+        #expect(shard.hangingTransactions().isEmpty)
+        var notes = TopicMetrics.Notes()
+        notes.hanging = shard.hangingTransactions(now: .now() + .minutes(17))
+        shard.shared.limits.topicMetrics.take(notes, of: 0)
+        let frame = TestClient.frame(.describeCluster, 0, DescribeClusterRequest())
+        stage.manual.receive(frame, on: stage.channel)
+        stage.manual.settle()
+        var splitter = KafkaFrameSplitter()
+        splitter.append(try stage.manual.answers(on: stage.channel))
+        let bytes = try splitter.next()
+        let answer = try TestClient.decode(
+            try #require(bytes),
+            .describeCluster,
+            0,
+            DescribeClusterResponse.self
+        )
+        let found = try #require(answer.hangingTransactions.first)
+        #expect(found.topic == "t" && found.partition == 0 && found.startOffset == 0)
+        #expect(found.producerId == 7 && found.transactionalId == "payments")
+        stage.manual.close()
+    }
+
     @Test func `a coordinator's trouble is retried, and no batch overtakes another`() throws {
         let stage = try Stage()
         stage.send([transactionalBatch("0", 0), transactionalBatch("1", 1)])
