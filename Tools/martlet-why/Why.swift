@@ -16,7 +16,8 @@ struct Why: ToolCommand {
             """,
         discussion: """
             Reads the journals of brokerd and controllerd and tells who led, in which term, for \
-            how long nobody did, and what happened to the one before. It needs no running cluster. \
+            how long nobody did, and what happened to the one before. It also tells of a \
+            transaction that nobody ends and that holds readers up. It needs no running cluster. \
             Name every machine of the cluster with --host (read by ssh), or give it journals that \
             were copied; without either it reads this machine's, with those that \
             systemd-journal-remote has gathered here.
