@@ -159,8 +159,8 @@ struct ExactlyOnceTests {
             defer { workers.end() }
             try await workers.untilCommitted(after: 0)
             for cycle in 0..<cycles {
-                let time = monotonicMilliseconds()
-                let commits = { try await workers.untilCommitted(after: time) }
+                // Only what is committed after the death shows that the workers go on.
+                let commits = { try await workers.untilCommitted(after: monotonicMilliseconds()) }
                 let number = cycle / 5
                 switch cycle % 5 {
                 case 0: try await cluster.killLeader(of: "out", number, meanwhile: commits)

@@ -29,6 +29,7 @@ from confluent_kafka import (
 )
 
 from exactly_once import PATIENCE, again, quick, reader
+from scenario import until
 
 PARTITIONS = 3
 KEYS = 7
@@ -50,6 +51,14 @@ class Lists:
         for message in self.messages(partition):
             lists[int(message.key())].append(message.value().decode())
         return lists
+
+    def end(self, partition):
+        """The offset up to which a partition can be read now; None if nobody tells."""
+        place = TopicPartition(self.topic, partition)
+        try:
+            return self.client.get_watermark_offsets(place, timeout=PATIENCE)[1]
+        except KafkaException:
+            return None
 
     def messages(self, partition):
         """Every message from the partition's beginning to its end."""
@@ -127,6 +136,11 @@ def read(bootstrap, topic, path):
     everything = Lists(bootstrap, topic, "read_uncommitted")
     found, places = {}, []
     for partition in range(PARTITIONS):
+        # A commit is certain before its markers are written.
+        until(
+            lambda: lists.end(partition) == everything.end(partition) is not None,
+            f"all transactions have ended in partition {partition}",
+        )
         found |= lists.read(partition)
         for message in everything.messages(partition):
             places.append((message.value().decode(), partition, message.offset()))

@@ -17,10 +17,13 @@ async def write(client, topic, items):
 async def reads(bootstrap, topic, wanted, isolation="read_committed", **more):
     """Expects that exactly these records are there for a consumer."""
     client = await consumer(bootstrap, isolation_level=isolation, **more)
-    client.assign([TopicPartition(topic, 0)])
+    place = TopicPartition(topic, 0)
+    client.assign([place])
     await client.seek_to_beginning()
     equal(pairs(await read(client, len(wanted))), wanted, f"what is {isolation}")
-    expect(not await client.getmany(timeout_ms=1000), f"more is there for {isolation}")
+    last = (await client.end_offsets([place]))[place]
+    while await client.position(place) < last:
+        expect(not await client.getmany(timeout_ms=50), f"more is there for {isolation}")
     await client.stop()
 
 
@@ -107,6 +110,8 @@ async def fencing(bootstrap, topic):
     old = await transactional(bootstrap, topic)
     await old.begin_transaction()
     await write(old, topic, records(3, "old"))
+    equal(await end(bootstrap, topic, "read_committed"), 0, "the end while it lasts")
+    equal(await end(bootstrap, topic, "read_uncommitted"), 3, "the end of everything")
     new = await transactional(bootstrap, topic)
     async with new.transaction():
         await write(new, topic, records(3, "new"))
@@ -121,11 +126,11 @@ async def fencing(bootstrap, topic):
 async def timeout(bootstrap, topic):
     """A transaction that lasts too long is aborted, and holds nobody up."""
     await create(bootstrap, topic)
-    client = await transactional(bootstrap, topic, transaction_timeout_ms=2_000)
+    client = await transactional(bootstrap, topic, transaction_timeout_ms=3_000)
+    # The search for a leader must not take the transaction's time.
+    await client.partitions_for(topic)
     await client.begin_transaction()
     await write(client, topic, records(3, "slow"))
-    equal(await end(bootstrap, topic, "read_committed"), 0, "the end while it lasts")
-    equal(await end(bootstrap, topic, "read_uncommitted"), 3, "the end of everything")
 
     async def is_over():
         return await end(bootstrap, topic, "read_committed") == 4
