@@ -6,6 +6,32 @@ extension ClusterTests {
     /// What an operator does with transactions.
     @Suite("The verbs of martlet txn")
     struct TransactionVerbTests {
+        @Test func `martlet why tells of a transaction that nobody ends`() async throws {
+            let folder = try Places.makeDirectory("why-txn")
+            defer { Places.remove(folder) }
+            let journal = """
+                __REALTIME_TIMESTAMP=\(time(nil))000000
+                _HOSTNAME=one
+                SYSLOG_IDENTIFIER=brokerd
+                _SYSTEMD_UNIT=brokerd.service
+                MESSAGE_ID=cbcc754fb3824d789f7da9eed4ff7626
+                MARTLET_TOPIC=orders
+                MARTLET_PARTITION=0
+                MESSAGE=nobody ends the transaction of producer 7
+
+
+                """
+            try writeFile("\(folder)/journal", journal)
+            let result = try await runCommand(
+                Places.product("martlet-why"),
+                ["orders/0", "--file", "journal"],
+                in: folder
+            )
+            #expect(result.isSuccess, "\(result.report)")
+            #expect(result.output.contains("nobody ends the transaction of producer 7"))
+            #expect(result.output.contains("martlet txn describe --partition orders/0"))
+        }
+
         @Test func `an open transaction is found, described and aborted`() async throws {
             try await TestCluster.run("txn-verbs") { cluster in
                 func run(_ arguments: String...) async throws -> CommandResult {

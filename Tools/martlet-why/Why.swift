@@ -55,9 +55,11 @@ struct Why: ToolCommand {
     func perform() async throws {
         let subject = try subject()
         let entries = try journals.read(for: "martlet why")
-        if !output.json { tellOfTransaction(entries, subject) }
+        let isHeldUp = !output.json && tellOfTransaction(entries, subject)
         let history = LeaderHistory(of: subject, in: entries)
         guard !history.moves.isEmpty else {
+            // A partition that has kept its leader for long has been explained all the same.
+            if isHeldUp { return }
             throw ToolFailure(
                 .refused,
                 "nobody is known to have led \(name(subject)) since \(journals.since)",
@@ -69,12 +71,16 @@ struct Why: ToolCommand {
     }
 
     /// Says why readers of committed records get nothing, if a transaction is open for too long.
-    private func tellOfTransaction(_ entries: [JournalEntry], _ subject: LeaderHistory.Subject) {
+    ///
+    /// - Returns: whether one is.
+    private func tellOfTransaction(_ entries: [JournalEntry], _ subject: LeaderHistory.Subject)
+        -> Bool
+    {
         guard case .partition(let topic, let number) = subject,
             let entry = ProblemHistory(entries).beginning(
                 of: .hangingTransaction(topic: topic, number: number)
             )
-        else { return }
+        else { return false }
         print(
             """
             a transaction holds up readers, \(JournalClock.full(entry.time))
@@ -83,6 +89,7 @@ struct Why: ToolCommand {
 
             """
         )
+        return true
     }
 
     /// The changes that are shown.
