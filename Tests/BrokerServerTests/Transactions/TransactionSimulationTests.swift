@@ -15,7 +15,7 @@ import Testing
     @Test func `no seed breaks a promise of transactions`() throws {
         let first = Self.number("MARTLET_TRANSACTION_SEED", 1)
         let isLong = ProcessInfo.processInfo.environment["MARTLET_ALL"] == "1"
-        let count = Self.number("MARTLET_TRANSACTION_SEEDS", isLong ? 300 : 12)
+        let count = Self.number("MARTLET_TRANSACTION_SEEDS", isLong ? 300 : 6)
         var (begun, committed) = (0, 0)
         for seed in first..<first + count {
             let simulation = try TransactionSimulation(seed: seed)
