@@ -16,7 +16,8 @@ struct Why: ToolCommand {
             """,
         discussion: """
             Reads the journals of brokerd and controllerd and tells who led, in which term, for \
-            how long nobody did, and what happened to the one before. It needs no running cluster. \
+            how long nobody did, and what happened to the one before. It also tells of a \
+            transaction that nobody ends and that holds readers up. It needs no running cluster. \
             Name every machine of the cluster with --host (read by ssh), or give it journals that \
             were copied; without either it reads this machine's, with those that \
             systemd-journal-remote has gathered here.
@@ -54,9 +55,11 @@ struct Why: ToolCommand {
     func perform() async throws {
         let subject = try subject()
         let entries = try journals.read(for: "martlet why")
-        if !output.json { tellOfTransaction(entries, subject) }
+        let isHeldUp = !output.json && tellOfTransaction(entries, subject)
         let history = LeaderHistory(of: subject, in: entries)
         guard !history.moves.isEmpty else {
+            // A partition that has kept its leader for long has been explained all the same.
+            if isHeldUp { return }
             throw ToolFailure(
                 .refused,
                 "nobody is known to have led \(name(subject)) since \(journals.since)",
@@ -68,12 +71,16 @@ struct Why: ToolCommand {
     }
 
     /// Says why readers of committed records get nothing, if a transaction is open for too long.
-    private func tellOfTransaction(_ entries: [JournalEntry], _ subject: LeaderHistory.Subject) {
+    ///
+    /// - Returns: whether one is.
+    private func tellOfTransaction(_ entries: [JournalEntry], _ subject: LeaderHistory.Subject)
+        -> Bool
+    {
         guard case .partition(let topic, let number) = subject,
             let entry = ProblemHistory(entries).beginning(
                 of: .hangingTransaction(topic: topic, number: number)
             )
-        else { return }
+        else { return false }
         print(
             """
             a transaction holds up readers, \(JournalClock.full(entry.time))
@@ -82,6 +89,7 @@ struct Why: ToolCommand {
 
             """
         )
+        return true
     }
 
     /// The changes that are shown.

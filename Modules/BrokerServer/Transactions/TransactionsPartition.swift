@@ -84,6 +84,8 @@ final class TransactionsPartition {
 
     private weak var log: (any TransactionStateLog)?
     private let surroundings: Surroundings
+    /// The bytes of all ids in `store`.
+    private var idBytes = 0
     /// The ids with a change under way, and whether it only adds partitions.
     private var changing: [String: Bool] = [:]
     private var parked: [String: Deque<Job>] = [:]
@@ -92,6 +94,8 @@ final class TransactionsPartition {
     private var deadlines: [String: NIODeadline] = [:]
     /// The partitions that have not committed the end of their transaction yet, by id.
     private var untold: [String: PartitionsByTopic] = [:]
+    /// The last number that a marker was given.
+    private var markerNumber: UInt64 = 0
     private var nextTimeoutCheck = NIODeadline.distantFuture
     private var nextExpirationCheck = NIODeadline.distantFuture
 
@@ -149,7 +153,9 @@ final class TransactionsPartition {
 extension TransactionsPartition {
     func replay(_ batch: [UInt8]) {
         unreadableRecords += TransactionRecordCodec.read(batch) {
+            let count = store.count
             store[$0.transactionalID] = $0.metadata
+            idBytes += (store.count - count) * $0.transactionalID.utf8.count
         }
     }
 
@@ -167,7 +173,7 @@ extension TransactionsPartition {
     }
 
     func restore(_ batches: [[UInt8]]) {
-        store = [:]
+        (store, idBytes) = ([:], 0)
         for batch in batches { replay(batch) }
     }
 
@@ -188,7 +194,7 @@ extension TransactionsPartition {
 
     func stopped() {
         unload(to: .away)
-        store = [:]
+        (store, idBytes) = ([:], 0)
     }
 
     /// Forgets what belongs to a term; whoever waits must look for the coordinator again.
@@ -229,7 +235,8 @@ extension TransactionsPartition {
         if let error = unavailable { return job.refuse(error) }
         let current = store[job.id]
         guard isFree(job.id) || isKnown(job, current) else { return park(job) }
-        if current == nil, store.count >= settings.idsMax, case .initialize = job.request {
+        let isFull = store.count >= settings.idsMax || idBytes >= settings.idBytesMax
+        if current == nil, isFull, case .initialize = job.request {
             return job.refuse(.policyViolation)
         }
         let now = surroundings.clock().unixMilliseconds
@@ -370,7 +377,11 @@ extension TransactionsPartition {
     /// Tells every partition of a transaction how it has ended.
     private func tell(_ metadata: TransactionMetadata, of id: String, _ term: Term) {
         untold[id] = metadata.partitions
-        let marker = metadata.marker(term: term)
+        var marker = metadata.marker(term: term)
+        if marker.transactionVersion < 2 {
+            markerNumber += 1
+            marker.number = markerNumber
+        }
         for (topic, numbers) in metadata.partitions.sorted(by: { $0.key < $1.key }) {
             for number in numbers.sorted() {
                 let ending = TransactionEnding(

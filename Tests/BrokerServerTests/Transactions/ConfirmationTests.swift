@@ -144,6 +144,53 @@ func transactionalBatch(
         stage.send([transactionalBatch("late", 0)])
         #expect(try stage.answers() == [[47, -1]])
         #expect(stage.verifier.questions.isEmpty)
+        #expect(stage.end(DrawnLog.marker()) == .invalidProducerEpoch)
+        stage.manual.close()
+    }
+
+    @Test func `aborted records that are deleted during a read are not sent as committed`() throws {
+        let stage = try Stage()
+        stage.send([transactionalBatch("aborted", 0)])
+        stage.verifier.answer(.none)
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        var item = FetchItem(FetchedTopic(name: "t"), FetchRequest.FetchTopic.FetchPartition())
+        item.records = transactionalBatch("aborted", 0)
+        var early = item
+        let kept = early.finish(with: stage.partition, readsCommitted: true)
+        #expect(kept == 0 && early.aborted.map(\.firstOffset) == [0])
+        stage.partition.deleteRecords(before: -1) { _ in }
+        stage.manual.settle()
+        let dropped = item.finish(with: stage.partition, readsCommitted: true)
+        #expect(dropped == early.bytes && item.bytes == 0 && item.error == .offsetOutOfRange)
+        stage.manual.close()
+    }
+
+    @Test func `tools hear whose transaction nobody ends`() throws {
+        let stage = try Stage()
+        let shard = stage.manual.broker.shard
+        shard.transactionWatch.note("payments", of: 7)
+        stage.send([transactionalBatch("open", 0)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 0]])
+        #expect(shard.hangingTransactions().isEmpty)
+        var notes = TopicMetrics.Notes()
+        notes.hanging = shard.hangingTransactions(now: .now() + .minutes(17))
+        shard.shared.limits.topicMetrics.take(notes, of: 0)
+        let frame = TestClient.frame(.describeCluster, 0, DescribeClusterRequest())
+        stage.manual.receive(frame, on: stage.channel)
+        stage.manual.settle()
+        var splitter = KafkaFrameSplitter()
+        splitter.append(try stage.manual.answers(on: stage.channel))
+        let bytes = try splitter.next()
+        let answer = try TestClient.decode(
+            try #require(bytes),
+            .describeCluster,
+            0,
+            DescribeClusterResponse.self
+        )
+        let found = try #require(answer.hangingTransactions.first)
+        #expect(found.topic == "t" && found.partition == 0 && found.startOffset == 0)
+        #expect(found.producerId == 7 && found.transactionalId == "payments")
         stage.manual.close()
     }
 

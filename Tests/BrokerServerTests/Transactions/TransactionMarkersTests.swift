@@ -4,6 +4,7 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
+import NIOEmbedded
 import Testing
 
 @testable import BrokerServer
@@ -112,6 +113,37 @@ import Testing
         stage.manual.close()
     }
 
+    @Test func `questions with long texts do not make a call too large for all`() {
+        let loop = EmbeddedEventLoop()
+        var counts: [Int] = []
+        let calls = BrokerCalls<Int, Int>(
+            eventLoop: loop,
+            textBytes: { $0 },
+            send: { _, questions, answer in
+                counts.append(questions.count)
+                answer(questions)
+            }
+        )
+        for _ in 0..<100 { calls.ask(32 << 10, of: 2) { _ in } }
+        loop.run()
+        #expect(counts == [32, 32, 32, 4])
+    }
+
+    @Test func `an id that cannot be is sent to no coordinator`() throws {
+        let stage = try Stage()
+        var answer: KafkaError?
+        stage.manual.broker.shard.transactionVerifier?.verify(
+            String(repeating: "x", count: 32 << 10),
+            producerID: 7,
+            epoch: 0,
+            topic: "far",
+            partition: 0,
+            adds: true
+        ) { answer = $0 }
+        #expect(answer == .invalidRequest)
+        stage.manual.close()
+    }
+
     @Test func `an end is sent until it is committed, and no longer than it is wanted`() throws {
         let stage = try Stage()
         stage.end()
@@ -133,6 +165,20 @@ import Testing
         let count = stage.others.calls.count
         stage.pass(.seconds(10))
         #expect(stage.others.calls.count == count && stage.told == [7])
+        stage.manual.close()
+    }
+
+    @Test func `a partition that knows a newer epoch of the producer has nothing to end`() throws {
+        let stage = try Stage()
+        stage.end()
+        stage.manual.settle()
+        stage.others.calls.last?.answer([KafkaError.invalidProducerEpoch.rawValue])
+        #expect(stage.told == [7])
+        // A newer coordinator has to end it by itself.
+        stage.end(producer: 8)
+        stage.manual.settle()
+        stage.others.calls.last?.answer([KafkaError.transactionCoordinatorFenced.rawValue])
+        #expect(stage.told == [7])
         stage.manual.close()
     }
 

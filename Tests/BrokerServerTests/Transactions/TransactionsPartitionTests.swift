@@ -80,6 +80,18 @@ import Testing
         #expect(driver.markers.sent.count == 4)
     }
 
+    @Test func `the transactions of an older client have markers with growing numbers`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let producer = driver.begin()
+        for number in 1...2 as ClosedRange<UInt64> {
+            _ = driver.perform(.add(producer, ["t": [0, 1]], clientVersion: 0))
+            _ = driver.perform(.end(producer, commits: true, clientVersion: 0))
+            #expect(driver.markers.sent.map(\.ending.marker.number) == [number, number])
+            driver.markers.commitAll()
+        }
+    }
+
     @Test func `a coordinator that is cut off does not vouch for a transaction`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
@@ -196,6 +208,18 @@ import Testing
         alone.clock.nextProducerID = nil
         alone.log.lead(term: 1)
         #expect(alone.initialize().value?.error == .coordinatorNotAvailable)
+    }
+
+    @Test func `long ids take only so much memory, until they are forgotten`() {
+        let driver = TransactionsPartitionDriver { $0.idBytesMax = 100 }
+        driver.log.lead(term: 1)
+        let long = String(repeating: "x", count: 60)
+        for id in [long + "1", long + "1", long + "2", long + "1"] {
+            #expect(driver.initialize(of: id).value?.error == KafkaError.none)
+        }
+        #expect(driver.initialize(of: "y").value?.error == .policyViolation)
+        driver.wait(milliseconds: 8 * 86_400_000)
+        #expect(driver.initialize(of: "y").value?.error == KafkaError.none)
     }
 
     @Test func `what is stored survives its records and a saved state`() {
