@@ -1,43 +1,25 @@
 import NIOCore
 import Synchronization
+import TLS
 
-/// The open connections of the HTTP listener, the one that was answered longest ago first.
+/// The open connections of the HTTP listener.
 ///
 /// - Thread: any.
-/// - Invariant: there are never more than `countMax`. A new connection takes the place of the
-///   first. So clients that only hold connections open, or send requests byte by byte, cannot keep
-///   out others whose requests arrive whole.
+/// - Invariant: there are never more than `countMax`. A new connection takes the place of the one
+///   that was answered longest ago, among those of the address that has the most. So clients that
+///   only hold connections open, or send requests byte by byte, cannot keep out others.
 final class ConsoleConnections: Sendable {
-    private let countMax: Int
-    private let open = Mutex<[any Channel]>([])
+    private let open: Mutex<ConnectionPlaces>
 
-    init(countMax: Int) {
-        precondition(countMax > 0, "\(countMax) connections")
-        self.countMax = countMax
-    }
+    init(countMax: Int) { open = Mutex(ConnectionPlaces(countMax: countMax)) }
 
     /// Takes a new connection in, and closes another one if there are too many.
     func admit(_ channel: any Channel) {
-        let first = open.withLock { open in
-            open.append(channel)
-            return open.count > countMax ? open.removeFirst() : nil
-        }
-        first?.close(promise: nil)
-        channel.closeFuture.whenComplete { [self] _ in _ = remove(channel) }
+        let address = channel.remoteAddress?.ipAddress ?? ""
+        open.withLock { $0.add(channel, from: address) }?.close(promise: nil)
+        channel.closeFuture.whenComplete { [self] _ in _ = open.withLock { $0.remove(channel) } }
     }
 
     /// Notes that a connection was answered: it is now the last one to lose its place.
-    func answered(_ channel: any Channel) {
-        guard remove(channel) else { return }
-        open.withLock { $0.append(channel) }
-    }
-
-    /// Takes a connection out; false if it has lost its place already.
-    private func remove(_ channel: any Channel) -> Bool {
-        open.withLock { open in
-            guard let place = open.firstIndex(where: { $0 === channel }) else { return false }
-            open.remove(at: place)
-            return true
-        }
-    }
+    func answered(_ channel: any Channel) { open.withLock { $0.renew(channel) } }
 }

@@ -8,8 +8,8 @@ public import Telemetry
 
 /// The HTTP listener: `GET /metrics` (Prometheus text) and `GET /health` (JSON, 200 or 503).
 ///
-/// It belongs on loopback or a management network: there is no authentication, and nothing that it
-/// answers changes anything.
+/// Nothing that it answers changes anything, but the metrics name topics and groups. So it belongs
+/// on loopback or a management network, unless it asks for certificates.
 ///
 /// - Thread: any. Requests are answered on the loops of `group`.
 public final class ConsoleServer: Sendable {
@@ -58,15 +58,23 @@ public final class ConsoleServer: Sendable {
 
     /// Listens on an address and returns the one that was bound (port 0 asks for any).
     ///
-    /// - Parameter tls: the certificate that clients are shown; nil for HTTP without TLS.
-    public func bind(_ address: Address, tls: TLSIdentity? = nil) async throws -> Address {
-        let channel = try await bootstrap(tls).bind(host: address.host, port: address.port).get()
+    /// - Parameters:
+    ///   - address: where to listen.
+    ///   - tls: the certificate that clients are shown; nil for HTTP without TLS.
+    ///   - clients: whether clients have to show a certificate, too.
+    public func bind(
+        _ address: Address,
+        tls: TLSIdentity? = nil,
+        clients: ClientCertificates = .none
+    ) async throws -> Address {
+        let bootstrap = bootstrap(tls, clients)
+        let channel = try await bootstrap.bind(host: address.host, port: address.port).get()
         return keep(channel, address)
     }
 
     /// Listens on a socket that the service manager has passed in.
     public func adopt(descriptor: NIOBSDSocket.Handle, address: Address) async throws -> Address {
-        keep(try await bootstrap(nil).withBoundSocket(descriptor).get(), address)
+        keep(try await bootstrap(nil, .none).withBoundSocket(descriptor).get(), address)
     }
 
     /// Stops listening; open connections end with their request.
@@ -83,10 +91,12 @@ public final class ConsoleServer: Sendable {
         return Address(host: address.host, port: channel.localAddress?.port ?? address.port)
     }
 
-    private func bootstrap(_ tls: TLSIdentity?) -> ServerBootstrap {
+    private func bootstrap(_ tls: TLSIdentity?, _ clients: ClientCertificates) -> ServerBootstrap {
         let (metrics, limits, health) = (metrics, limits, health)
         let gauge = connections
         let open = ConsoleConnections(countMax: limits.connectionsMax)
+        // The event loops are those of Raft.
+        let handshakes = TLSHandshakeQueues()
         return ServerBootstrap(group: group)
             .serverChannelOption(ChannelOptions.backlog, value: 64)
             .serverChannelOption(ChannelOptions.socketOption(.so_reuseaddr), value: 1)
@@ -98,8 +108,12 @@ public final class ConsoleServer: Sendable {
                 decoder.maxHeaderFieldSize = limits.headerBytesMax
                 decoder.maxHeaderListSize = limits.headerBytesMax
                 do {
-                    let pipeline = channel.pipeline.syncOperations
-                    try tls?.addServer(to: pipeline, clients: .none, minimum: .tls12)
+                    try tls?.addServer(
+                        to: channel.pipeline.syncOperations,
+                        clients: clients,
+                        minimum: .tls12,
+                        queue: handshakes.queue(on: channel.eventLoop)
+                    )
                 } catch {
                     return channel.eventLoop.makeFailedFuture(error)
                 }

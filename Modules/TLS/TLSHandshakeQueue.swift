@@ -1,4 +1,5 @@
 public import NIOCore
+import Synchronization
 
 /// Lets handshakes take no more than half of an event loop's time, one after the other.
 ///
@@ -84,6 +85,29 @@ public final class TLSHandshakeQueue {
             turns.append(address)
         }
         return first
+    }
+}
+
+/// The queues of a listener whose connections are spread over several event loops.
+///
+/// - Thread: any.
+public final class TLSHandshakeQueues: Sendable {
+    private let queues = Mutex<[ObjectIdentifier: NIOLoopBound<TLSHandshakeQueue>]>([:])
+
+    /// Has no queue yet.
+    public init() {}
+
+    /// The queue of an event loop; the first call makes it.
+    ///
+    /// - Thread: that event loop.
+    public func queue(on eventLoop: any EventLoop) -> TLSHandshakeQueue {
+        queues.withLock { queues in
+            let key = ObjectIdentifier(eventLoop)
+            if let queue = queues[key] { return queue }
+            let queue = NIOLoopBound(TLSHandshakeQueue(eventLoop: eventLoop), eventLoop: eventLoop)
+            queues[key] = queue
+            return queue
+        }.value
     }
 }
 

@@ -26,7 +26,9 @@ private final class Collector: ChannelInboundHandler {
 }
 
 @Suite(.timeLimit(.minutes(1))) struct ConsoleTLSTests {
-    private func get(_ port: Int, _ trust: TLSTrust?) async throws -> String {
+    private func get(_ port: Int, _ trust: TLSTrust?, as own: TLSIdentity? = nil) async throws
+        -> String
+    {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let whole = loop.makePromise(of: String.self)
         let channel = try await ClientBootstrap(group: loop)
@@ -34,6 +36,7 @@ private final class Collector: ChannelInboundHandler {
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     try trust?.addClient(to: pipeline, host: "127.0.0.1", checksHost: true)
+                    try own?.addClient(to: pipeline, host: "127.0.0.1", checksHost: true)
                     try pipeline.addHandler(Collector(whole))
                 }
             }
@@ -43,7 +46,9 @@ private final class Collector: ChannelInboundHandler {
         return try await whole.futureResult.get()
     }
 
-    @Test func `health is served with TLS, and without it nothing`() async throws {
+    @Test func `health is served with TLS, and with mutual TLS only for a certificate`()
+        async throws
+    {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("martlet-console-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
@@ -61,7 +66,8 @@ private final class Collector: ChannelInboundHandler {
         let identity = try TLSIdentity(
             TLSFiles(
                 certificate: folder.appendingPathComponent("crt").path,
-                key: folder.appendingPathComponent("key").path
+                key: folder.appendingPathComponent("key").path,
+                authorities: folder.appendingPathComponent("ca").path
             )
         )
         let metrics = MetricsRegistry()
@@ -76,6 +82,11 @@ private final class Collector: ChannelInboundHandler {
         #expect(try await !get(bound.port, nil).contains("serving"))
         let failures = "martlet_tls_handshake_failures_total{listener=\"http\",reason=\"no_tls\"} 1"
         #expect(metrics.prometheusText().contains(failures))
+        await server.close()
+        let any = Address(host: "127.0.0.1", port: 0)
+        let mutual = try await server.bind(any, tls: identity, clients: .required)
+        #expect(try await get(mutual.port, trust) == "")
+        #expect(try await get(mutual.port, nil, as: identity).contains("serving"))
         await server.close()
     }
 }

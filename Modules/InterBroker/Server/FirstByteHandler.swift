@@ -60,7 +60,7 @@ final class FirstByteHandler: ChannelInboundHandler, RemovableChannelHandler {
             to: handlers,
             clients: .required,
             minimum: .tls13,
-            queue: shared.handshakeQueue(on: context.eventLoop)
+            queue: shared.handshakes.queue(on: context.eventLoop)
         )
         try handlers.addHandler(HandshakeHandler(shared: shared, peer: peer, tls: tls))
     }

@@ -206,17 +206,18 @@ final class ListenerShared: Sendable {
     let logger: Logger
     let metrics: CallMetrics
     let refusals: RefusalLog
+    /// Let an event loop do something else between two handshakes.
+    let handshakes = TLSHandshakeQueues()
     private let table: [InterBrokerRequestType: RequestConfig]
     private let longRequests = LongRequestReader()
-    private let handshakeQueues = Mutex<[ObjectIdentifier: NIOLoopBound<TLSHandshakeQueue>]>([:])
     private let state: Mutex<State>
 
     private struct State {
         var isStopped = false
         var allowList: IPAllowList
         var connections: [ObjectIdentifier: any Channel] = [:]
-        /// Those that have not shown a certificate yet, oldest first.
-        var newcomers: [any Channel] = []
+        /// Those that have not shown a certificate yet.
+        var newcomers: ConnectionPlaces
         var bufferedBytes = 0
     }
 
@@ -232,7 +233,12 @@ final class ListenerShared: Sendable {
                 preconditionFailure("\(row.name) stands in the request table twice")
             }
         )
-        self.state = Mutex(State(allowList: checks.allowList))
+        self.state = Mutex(
+            State(
+                allowList: checks.allowList,
+                newcomers: ConnectionPlaces(countMax: options.handshakesMax)
+            )
+        )
         self.checks = checks
         self.options = options
         self.logger = logger
@@ -276,29 +282,16 @@ final class ListenerShared: Sendable {
         }
     }
 
-    /// Lets an event loop do something else between two handshakes.
+    /// Counts a connection that is to show a certificate; above the limit another one closes.
     ///
-    /// - Thread: the event loop.
-    func handshakeQueue(on eventLoop: any EventLoop) -> TLSHandshakeQueue {
-        handshakeQueues.withLock { queues in
-            let key = ObjectIdentifier(eventLoop)
-            if let queue = queues[key] { return queue }
-            let queue = NIOLoopBound(TLSHandshakeQueue(eventLoop: eventLoop), eventLoop: eventLoop)
-            queues[key] = queue
-            return queue
-        }.value
-    }
-
-    /// Counts a connection that is to show a certificate; above the limit the oldest one closes.
-    ///
-    /// So strangers cannot take the places of peers, however long they hold up their handshakes.
+    /// So strangers cannot take the places of peers, however long they hold up their handshakes,
+    /// and however often they connect.
     func begins(_ channel: any Channel) {
         let limit = options.handshakesMax
-        let oldest = state.withLock { state -> (any Channel)? in
-            state.newcomers.append(channel)
-            return state.newcomers.count > limit ? state.newcomers.removeFirst() : nil
+        let address = channel.remoteAddress?.ipAddress ?? ""
+        guard let oldest = state.withLock({ $0.newcomers.add(channel, from: address) }) else {
+            return
         }
-        guard let oldest else { return }
         refusals.record(
             PeerRefusal(.tooManyConnections, "more than \(limit) TLS handshakes under way"),
             from: peerName(oldest.remoteAddress)
@@ -311,13 +304,7 @@ final class ListenerShared: Sendable {
     /// - Returns: whether it was counted until now.
     @discardableResult
     func ends(_ channel: any Channel) -> Bool {
-        state.withLock { state in
-            guard let place = state.newcomers.firstIndex(where: { $0 === channel }) else {
-                return false
-            }
-            state.newcomers.remove(at: place)
-            return true
-        }
+        state.withLock { $0.newcomers.remove(channel) }
     }
 
     /// Counts the bytes of requests in memory; false if all connections together hold too many.
