@@ -50,7 +50,8 @@ advertised:
 # clients are told the addresses of the listener that they have connected to. advertised is what they are
 # told, if that is not the address. tls is off, on or mutual: then clients have to show a certificate,
 # which says who they are. sasl lists how they log in: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, OAUTHBEARER.
-# An address that other machines reach needs tls, or insecure: true.
+# An address that other machines reach needs tls and users (mutual or sasl), or insecure: true. PLAIN
+# always needs tls.
 # default: none | at most 8
 # client_listeners:
 #   secure:
@@ -58,6 +59,11 @@ advertised:
 #     advertised: b3.example:9295
 #     tls: on
 #     sasl: [SCRAM-SHA-512]
+
+# Other machines may reach listeners.client, which has no TLS and asks nobody who they are. Without this,
+# --check-config refuses such an address; a broker starts with it, and warns.
+# default: false
+insecure_clients: false
 
 # The certificate that the listeners with TLS show. Each is a file in PEM form, or credential:NAME for a
 # credential of the systemd unit. A reload (systemctl reload, or SIGHUP) takes new files for new
@@ -67,16 +73,22 @@ tls:
   certificate: /etc/martlet/tls/server.crt
   # Its private key, without a password. default: /etc/martlet/tls/server.key
   key: /etc/martlet/tls/server.key
-  # The authorities whose client certificates are believed, for tls: mutual.
+  # The authorities whose client certificates are believed, for tls: mutual and http_tls: mutual.
   # default: /etc/martlet/tls/client-ca.crt
   client_ca: /etc/martlet/tls/client-ca.crt
   # Client certificates that are refused: a file with one serial number in hexadecimal digits per line.
   # default: none
   # revoked: /etc/martlet/tls/revoked
 
-# /metrics and /health are served with TLS.
-# default: false
+# /metrics and /health are served with TLS. With mutual, only to those who show a certificate of
+# tls.client_ca: the metrics hold the names of topics and groups.
+# default: false | false, true, mutual
 http_tls: false
+
+# Other machines may reach listeners.http although http_tls is not mutual. Without this, --check-config
+# refuses such an address; a daemon starts with it, and warns.
+# default: false
+insecure_http: false
 
 # How the name in a client's certificate becomes that of a user: Kafka's rules, such as
 # "RULE:^CN=([^,]+),OU=apps,.*$/$1/L", of which the first counts that fits; DEFAULT is the whole name.

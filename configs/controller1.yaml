@@ -35,10 +35,22 @@ tls:
   certificate: /etc/martlet/tls/server.crt
   # Its private key, without a password. default: /etc/martlet/tls/server.key
   key: /etc/martlet/tls/server.key
+  # The authorities whose client certificates are believed, for http_tls: mutual.
+  # default: /etc/martlet/tls/client-ca.crt
+  client_ca: /etc/martlet/tls/client-ca.crt
+  # Client certificates that are refused: a file with one serial number in hexadecimal digits per line.
+  # default: none
+  # revoked: /etc/martlet/tls/revoked
 
-# /metrics and /health are served with TLS.
-# default: false
+# /metrics and /health are served with TLS. With mutual, only to those who show a certificate of
+# tls.client_ca: the metrics hold the names of topics and groups.
+# default: false | false, true, mutual
 http_tls: false
+
+# Other machines may reach listeners.http although http_tls is not mutual. Without this, --check-config
+# refuses such an address; a daemon starts with it, and warns.
+# default: false
+insecure_http: false
 
 # All controllers of the cluster, this one too, one entry ID@HOST:PORT each. A new cluster begins with
 # them; later, martlet cluster add-controller says who belongs to it, and the list is where to look.

@@ -78,7 +78,7 @@ public enum DaemonMain {
         pipeline.level = DaemonSetup.level(settings.logLevel)
         defer { pipeline.close() }
         let logger = Logger(label: "martlet.\(name)")
-        for warning in settings.warnings { LogLines.settingsWarning(warning, logger) }
+        for risk in settings.risks { LogLines.settingsWarning(risk.text, logger) }
         return await serve(
             DaemonStart(
                 name: name,
@@ -90,6 +90,8 @@ public enum DaemonMain {
     }
 
     /// Says whether the daemon would accept a file, and what is wrong with it if not.
+    ///
+    /// It is stricter than a start in one point: see ``NetworkRisk``.
     private static func checkConfig<RoleSettings: DaemonSettings>(
         _: RoleSettings.Type,
         _ path: String
@@ -97,9 +99,11 @@ public enum DaemonMain {
         do {
             let settings = try RoleSettings.load(path: path)
             try settings.validate()
-            for warning in settings.warnings {
-                StandardErrorSink.writePlain("\(path): warning: \(warning)\n")
+            for risk in settings.risks {
+                let line = risk.refusal ?? "warning: \(risk.text)"
+                StandardErrorSink.writePlain("\(path): \(line)\n")
             }
+            guard settings.risks.allSatisfy({ $0.refusal == nil }) else { return .config }
             print("\(path): \(settings.introduction)")
             return .success
         } catch {

@@ -153,8 +153,9 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         return DaemonService(
             "console",
             start: { [self] in
-                let tls = settings.httpTLS ? serverTLS : nil
-                do { _ = try await console.bind(address, tls: tls) } catch {
+                let tls = settings.http.tls == .off ? nil : serverTLS
+                let clients: ClientCertificates = settings.http.tls == .mutual ? .required : .none
+                do { _ = try await console.bind(address, tls: tls, clients: clients) } catch {
                     throw DaemonFailure.cannotListen(on: address, "listeners.http", error)
                 }
             },

@@ -37,13 +37,15 @@ public struct BrokerSettings: Equatable, Sendable {
     public var advertised: Advertised
     /// `client_listeners`: further listeners for Kafka clients, 8 at most; default none.
     public var clientListeners: [ClientListenerSettings]
+    /// `insecure_clients`: other machines may reach `listeners.client`; default false.
+    public var insecureClients: Bool
     /// `principal_rules`: how the name in a client's certificate becomes that of a user, as Kafka's
     /// `ssl.principal.mapping.rules`; default none: its common name is the user's.
     public var principalRules: [String]
     /// `tls`.
     public var tls: TLSSettings
-    /// `http_tls`: `listeners.http` speaks TLS; default false.
-    public var httpTLS: Bool
+    /// Who may read metrics and health.
+    public var http: HTTPSettings
     /// Peers and controllers.
     public var peers: PeerSettings
     /// `auto_create_topics`: a topic is made when a client first names it; default true.
@@ -136,8 +138,9 @@ public struct BrokerSettings: Equatable, Sendable {
         }
         reader.checkListener(listeners.peer, key: "peer", advertised: peer)
         tls = reader.tlsSettings()
-        httpTLS = reader.flag("http_tls", default: false)
+        http = reader.httpSettings()
         clientListeners = reader.clientListeners()
+        insecureClients = reader.flag("insecure_clients", default: false)
         principalRules = reader.list("principal_rules", countMax: 100).map(\.text)
         advertised = Advertised(
             client: reader.advertisedClient(listeners.client, client, clientListeners),

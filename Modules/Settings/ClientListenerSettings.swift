@@ -12,6 +12,8 @@ public struct ClientListenerSettings: Equatable, Sendable {
     public var tls: ListenerTLS
     /// `sasl`: how clients log in; default not at all.
     public var sasl: [SaslMechanism]
+    /// `insecure`: other machines may reach it without TLS or users; default false.
+    public var isInsecure: Bool
 
     /// The key of the settings that describes it.
     public var key: String {
@@ -20,6 +22,20 @@ public struct ClientListenerSettings: Equatable, Sendable {
 
     /// Whether its clients say who they are.
     public var knowsUsers: Bool { tls == .mutual || !sasl.isEmpty }
+
+    /// What is dangerous about it; nil if nothing is.
+    fileprivate var risk: NetworkRisk? {
+        guard !address.isLoopback, tls == .off || !knowsUsers else { return nil }
+        let text =
+            tls == .off
+            ? """
+            \(key) is \(address) without TLS: others on the network can read and change what \
+            clients send; see client_listeners
+            """
+            : "\(key) asks nobody who they are: set tls: mutual, or sasl"
+        let accepting = name == ListenerAddress.usualName ? "insecure_clients" : "\(key).insecure"
+        return NetworkRisk(text: text, key: accepting, isAccepted: isInsecure)
+    }
 
     /// `0.0.0.0:9093 (secure, TLS)`, and the address alone for the usual listener.
     var text: String {
@@ -37,31 +53,23 @@ extension BrokerSettings {
                 address: $0,
                 advertised: advertised.client,
                 tls: .off,
-                sasl: []
+                sasl: [],
+                isInsecure: insecureClients
             )
         }
         return (usual.map { [$0] } ?? []) + clientListeners
     }
 
     /// Whether any listener needs the certificate of `tls`.
-    public var speaksTLS: Bool { httpTLS || clientListeners.contains { $0.tls != .off } }
+    public var speaksTLS: Bool { http.tls != .off || clientListeners.contains { $0.tls != .off } }
     /// Whether any listener asks clients for certificates.
-    public var asksForCertificates: Bool { clientListeners.contains { $0.tls == .mutual } }
+    public var asksForCertificates: Bool {
+        http.tls == .mutual || clientListeners.contains { $0.tls == .mutual }
+    }
 
-    /// What is allowed and dangerous, a sentence for each.
-    public var warnings: [String] {
-        allClientListeners.compactMap { listener in
-            guard !listener.address.isLoopback else { return nil }
-            let key = listener.key
-            if listener.tls == .off {
-                return """
-                    \(key) is \(listener.address) without TLS: others on the network can read and \
-                    change what clients send; see client_listeners
-                    """
-            }
-            guard !listener.knowsUsers else { return nil }
-            return "\(key) asks nobody who they are: set tls: mutual, or sasl"
-        }
+    /// The ports that are open to the network without TLS or users.
+    public var risks: [NetworkRisk] {
+        allClientListeners.compactMap(\.risk) + http.risks(at: listeners.http)
     }
 }
 
@@ -134,7 +142,8 @@ extension SettingsReader {
             address: address,
             advertised: advertised ?? address,
             tls: tls,
-            sasl: sasl
+            sasl: sasl,
+            isInsecure: isInsecure
         )
     }
 
@@ -161,8 +170,11 @@ extension SettingsReader {
                     + "\(key).advertised"
             )
         }
-        let open = listener.sasl.first { $0 == .plain || $0 == .oauthBearer }
-        if let open, listener.tls == .off, !listener.address.isLoopback {
+        // A token ends by itself, and may go over the loopback. A password never goes without TLS.
+        let open = listener.sasl.first {
+            $0 == .plain || $0 == .oauthBearer && !listener.address.isLoopback
+        }
+        if let open, listener.tls == .off {
             problems.add(
                 line("sasl"),
                 "\(key).sasl holds \(open.rawValue), which sends the secret itself: set tls: on"

@@ -27,8 +27,8 @@ public struct ControllerSettings: Equatable, Sendable {
     public var advertised: Advertised
     /// `tls`: for HTTP.
     public var tls: TLSSettings
-    /// `http_tls`: `listeners.http` speaks TLS; default false.
-    public var httpTLS: Bool
+    /// Who may read metrics and health.
+    public var http: HTTPSettings
     /// Peers and controllers.
     public var peers: PeerSettings
     /// `broker_silence_ms`: silence that makes a broker offline; 500 ms to 10 min, default 3 s.
@@ -83,7 +83,7 @@ public struct ControllerSettings: Equatable, Sendable {
         reader.checkListener(listeners.peer, key: "peer", advertised: peer)
         advertised = Advertised(peer: peer ?? listeners.peer)
         tls = reader.tlsSettings()
-        httpTLS = reader.flag("http_tls", default: false)
+        http = reader.httpSettings()
         peers = reader.peerSettings()
         reader.checkPeerListener(listeners.peer, peers)
         brokerSilence = reader.milliseconds(

@@ -18,8 +18,8 @@ public protocol DaemonSettings: Equatable, Sendable {
     var asksForCertificates: Bool { get }
     /// `principal_rules`: how the name in a client's certificate becomes that of a user.
     var principalRules: [String] { get }
-    /// `http_tls`: whether metrics and health are served with TLS.
-    var httpTLS: Bool { get }
+    /// Who may read metrics and health.
+    var http: HTTPSettings { get }
     /// The controllers, and who may be a peer.
     var peers: PeerSettings { get set }
     /// The URI of this daemon in its certificate for others: `martlet://broker/2`.
@@ -33,8 +33,8 @@ public protocol DaemonSettings: Equatable, Sendable {
 
     /// Who the daemon is, where it listens, and where its data lie.
     var introduction: String { get }
-    /// What is allowed and dangerous, a sentence for each.
-    var warnings: [String] { get }
+    /// The ports that are open to the network without TLS or users.
+    var risks: [NetworkRisk] { get }
     /// Fields of every journal entry that tell this daemon from others of its kind.
     var journalFields: [String: String] { get }
 
@@ -49,16 +49,16 @@ public protocol DaemonSettings: Equatable, Sendable {
 
 extension DaemonSettings {
     /// Metrics and health may.
-    public var speaksTLS: Bool { httpTLS }
-    /// None does.
-    public var asksForCertificates: Bool { false }
+    public var speaksTLS: Bool { http.tls != .off }
+    /// Metrics and health may.
+    public var asksForCertificates: Bool { http.tls == .mutual }
     /// There are none.
     public var principalRules: [String] { [] }
-    /// Nothing is.
-    public var warnings: [String] { [] }
+    /// Metrics and health may be.
+    public var risks: [NetworkRisk] { http.risks(at: httpListener) }
 
     fileprivate var metricsURL: String {
-        "\(httpTLS ? "https" : "http")://\(httpListener)/metrics"
+        "\(http.tls == .off ? "http" : "https")://\(httpListener)/metrics"
     }
 }
 

@@ -11,6 +11,8 @@ private struct KeyComparison<Settings> {
     mutating func compareTLS(_ tls: KeyPath<Settings, TLSSettings>) {
         compare("tls.certificate", tls.appending(path: \.certificate))
         compare("tls.key", tls.appending(path: \.key))
+        compare("tls.client_ca", tls.appending(path: \.clientCA))
+        compare("tls.revoked", tls.appending(path: \.revoked))
     }
 
     mutating func comparePeers(_ peers: KeyPath<Settings, PeerSettings>) {
@@ -57,11 +59,11 @@ extension BrokerSettings {
         keys.compare("advertised.client", \.advertised.client)
         keys.compare("advertised.peer", \.advertised.peer)
         keys.compare("client_listeners", \.clientListeners)
+        keys.compare("insecure_clients", \.insecureClients)
         keys.compare("principal_rules", \.principalRules)
         keys.compareTLS(\.tls)
-        keys.compare("tls.client_ca", \.tls.clientCA)
-        keys.compare("tls.revoked", \.tls.revoked)
-        keys.compare("http_tls", \.httpTLS)
+        keys.compare("http_tls", \.http.tls)
+        keys.compare("insecure_http", \.http.isInsecure)
         keys.comparePeers(\.peers)
         keys.compare("auto_create_topics", \.autoCreateTopics)
         keys.compare("auto_create_topics_per_second", \.autoCreateTopicsPerSecond)
@@ -111,7 +113,8 @@ extension ControllerSettings {
         keys.compare("listeners.http", \.listeners.http)
         keys.compare("advertised.peer", \.advertised.peer)
         keys.compareTLS(\.tls)
-        keys.compare("http_tls", \.httpTLS)
+        keys.compare("http_tls", \.http.tls)
+        keys.compare("insecure_http", \.http.isInsecure)
         keys.comparePeers(\.peers)
         keys.compare("broker_silence_ms", \.brokerSilence)
         keys.compare("missing_directory_wait_ms", \.missingDirectoryWait)

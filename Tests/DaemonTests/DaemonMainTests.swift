@@ -51,6 +51,21 @@ import Testing
         #expect(await status("--config", path, "--check-config") == .config)
     }
 
+    @Test func `the check refuses a port for the network without TLS, unless that is written`()
+        async throws
+    {
+        let text = try String(contentsOfFile: configuration("broker1.yaml"), encoding: .utf8)
+            .replacing("  client: 127.0.0.1:9092", with: "  client: 10.0.0.1:9092")
+        let path = FileManager.default.temporaryDirectory.path + "/\(UUID()).yaml"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try text.write(toFile: path, atomically: false, encoding: .utf8)
+        #expect(await status("--config", path, "--check-config") == .config)
+        #expect(try BrokerSettings.load(path: path).risks.count == 1, "a start only warns")
+        let written = text.replacing("insecure_clients: false", with: "insecure_clients: true")
+        try written.write(toFile: path, atomically: false, encoding: .utf8)
+        #expect(await status("--config", path, "--check-config") == .success)
+    }
+
     @Test func `a daemon does not start with settings that it cannot read`() async {
         #expect(await status("--config", "/none.yaml") == .config)
     }

@@ -39,7 +39,7 @@ import Testing
         #expect(settings.tls.certificate == "credential:tls.crt")
         #expect(settings.tls.key == "/etc/martlet/tls/server.key")
         #expect(settings.speaksTLS && !settings.asksForCertificates)
-        #expect(settings.warnings == [])
+        #expect(settings.risks == [])
         #expect(
             settings.introduction.hasPrefix(
                 "broker 1, clients on 127.0.0.1:9092 and 0.0.0.0:9093 (secure, TLS) and "
@@ -81,6 +81,7 @@ import Testing
                 #"secure: {address: "10.0.0.1:1", insecure: true, sasl: [PLAIN]}"#,
                 "sends the secret itself"
             ),
+            (#"secure: {address: "127.0.0.1:1", sasl: [PLAIN]}"#, "sends the secret itself"),
             (#"secure: {address: "127.0.0.1:1", sasl: [OAUTHBEARER]}"#, "oauth.audience"),
             (#"secure: {address: "127.0.0.1:1", tls: yes}"#, "one of off, on, mutual"),
             (#"a: {address: "127.0.0.1:1"}, b: {address: "127.0.0.1:1"}"#, "are on 127.0.0.1:1"),
@@ -92,7 +93,7 @@ import Testing
     }
 
     @Test func `what worked before goes on working, with a warning`() throws {
-        #expect(try BrokerSettings.parse(least).warnings == [])
+        #expect(try BrokerSettings.parse(least).risks == [])
         let open = try BrokerSettings.parse(
             least + """
                 listeners: {client: "10.0.0.1:9092"}
@@ -102,11 +103,30 @@ import Testing
 
                 """
         )
-        #expect(open.warnings.count == 3)
-        #expect(open.warnings[0].hasPrefix("listeners.client is 10.0.0.1:9092 without TLS"))
-        #expect(open.warnings[1].hasPrefix("client_listeners.plain is 10.0.0.1:9093 without TLS"))
-        #expect(open.warnings[2].hasPrefix("client_listeners.nobody asks nobody who they are"))
+        #expect(open.risks.count == 3)
+        #expect(open.risks[0].text.hasPrefix("listeners.client is 10.0.0.1:9092 without TLS"))
+        #expect(open.risks[1].text.hasPrefix("client_listeners.plain is 10.0.0.1:9093 without TLS"))
+        #expect(open.risks[2].text.hasPrefix("client_listeners.nobody asks nobody who they are"))
+        #expect(open.risks.map { $0.refusal == nil } == [false, true, false])
+        #expect(open.risks[0].refusal?.hasSuffix("set insecure_clients: true") == true)
         let many = (1...9).map { "l\($0): {address: \"127.0.0.1:\($0)\"}" }.joined(separator: ", ")
         #expect(problems("client_listeners: {\(many)}\n").count == 1)
+    }
+
+    @Test func `metrics are for other machines only with certificates, or if that is written`()
+        throws
+    {
+        let open = least + "listeners: {http: \"0.0.0.0:9644\"}\n"
+        func refusals(_ more: String) throws -> [Bool] {
+            let controller = "controller_id: 1" + open.dropFirst("broker_id: 1".count) + more
+            let risks = try BrokerSettings.parse(open + more).risks
+            #expect(try ControllerSettings.parse(controller).risks == risks)
+            return risks.map { $0.refusal != nil }
+        }
+        #expect(try refusals("") == [true])
+        #expect(try refusals("http_tls: true\n") == [true])
+        #expect(try refusals("insecure_http: true\n") == [false])
+        #expect(try refusals("http_tls: mutual\n") == [])
+        #expect(try BrokerSettings.parse(open + "http_tls: mutual\n").asksForCertificates)
     }
 }

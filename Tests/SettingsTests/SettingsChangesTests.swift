@@ -44,6 +44,7 @@ import Testing
         "oauth.principal_claim": "email", "login_lifetime_minutes": "7",
         "tls.certificate": "other.crt", "tls.key": "credential:other.key",
         "tls.client_ca": "other-ca.crt", "tls.revoked": "other", "http_tls": "true",
+        "insecure_http": "true", "insecure_clients": "true",
         "principal_rules": "[DEFAULT]", "authorization": "true",
         "super_users": #"["User:admin"]"#,
     ]

@@ -135,7 +135,7 @@ for n in 1 2 3; do
         -e "s/^broker_id:.*/broker_id: $n/; s/^controller_id:.*/controller_id: $n/" \
         -e "s/127\.0\.0\.1:\(909\|919\)/10.77.0.$n:\1/" \
         -e 's/^controllers:.*/controllers: ["1@10.77.0.1:9190", "2@10.77.0.2:9190", "3@10.77.0.3:9190"]/' \
-        -e 's/^insecure_peers:.*/insecure_peers: true/' \
+        -e 's/^insecure_\(peers\|clients\):.*/insecure_\1: true/' \
         -e 's/^peer_allow_list:.*/peer_allow_list: ["10.77.0.0\/24"]/' \
         -e 's/^\(default\|offsets_topic\|transaction_topic\)_replication_factor:.*/\1_replication_factor: 3/' \
         -e 's/^\(offsets\|transaction\)_topic_partitions:.*/\1_topic_partitions: 3/' \
