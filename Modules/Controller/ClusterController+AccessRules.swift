@@ -5,8 +5,22 @@ import Security
 
 // The rules that say who may do what; brokers enforce them.
 extension ClusterController {
-    /// So many rules change with one command at most: thousands would make a long entry of the log.
-    private static let rulesPerCommand = 500
+    /// Divides rules into those of one command each: as many as one line of the audit can name.
+    private static func commands(of rules: [AccessRule]) -> [Range<Int>] {
+        // The rest is for the words before the list.
+        let bytesMax = ChangeRecord.textBytesMax - 100
+        var ranges: [Range<Int>] = []
+        var (start, bytes) = (0, 0)
+        for (place, rule) in rules.enumerated() {
+            let length = "\(rule), ".utf8.count
+            if bytes + length > bytesMax {
+                ranges.append(start..<place)
+                (start, bytes) = (place, 0)
+            }
+            bytes += length
+        }
+        return start < rules.count ? ranges + [start..<rules.count] : ranges
+    }
 
     /// Deletes the rules that a filter means, and then adds new ones.
     ///
@@ -30,8 +44,8 @@ extension ClusterController {
             return NamedResult(name: "", errorCode: code.rawValue, message: refusal ?? "")
         }
         let places = results.indices.filter { results[$0].errorCode == 0 }
-        for start in stride(from: 0, to: places.count, by: Self.rulesPerCommand) {
-            let some = places[start..<min(start + Self.rulesPerCommand, places.count)]
+        for range in Self.commands(of: places.map { rules[$0] }) {
+            let some = places[range]
             guard let failure = await change(AccessRuleChange(added: some.map { rules[$0] })) else {
                 continue
             }
@@ -52,8 +66,8 @@ extension ClusterController {
             let meant = rest.filter(filter.matches)
             if !meant.isEmpty { rest.removeAll(where: filter.matches) }
             var result = RemovedAccessRules()
-            for start in stride(from: 0, to: meant.count, by: Self.rulesPerCommand) {
-                let some = Array(meant[start..<min(start + Self.rulesPerCommand, meant.count)])
+            for range in Self.commands(of: meant) {
+                let some = Array(meant[range])
                 if let failure = await change(AccessRuleChange(removed: some)) {
                     (result.errorCode, result.message) = (failure.code.rawValue, failure.message)
                     break

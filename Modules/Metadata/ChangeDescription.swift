@@ -79,11 +79,9 @@ extension MetadataCommand {
             let text = "Changed the quota of \(clients): \(Self.describe(change.limits))"
             return (.quotaChanged, .alterConfigs, .cluster, text)
         case .changeAccessRules(let change):
-            // A line is no list of hundreds.
-            func names(_ rules: [AccessRule]) -> String {
-                let more = rules.count > 10 ? ", and \(rules.count - 10) more" : ""
-                return Self.list(rules.prefix(10).map(\.description)) + more
-            }
+            // Every rule is named, or one could be hidden among many. The leader sees to it that
+            // those of one command fit into a line.
+            func names(_ rules: [AccessRule]) -> String { Self.list(rules.map(\.description)) }
             let texts = [
                 change.removed.isEmpty ? nil : "Deleted access rules: \(names(change.removed))",
                 change.added.isEmpty ? nil : "Added access rules: \(names(change.added))",

@@ -50,7 +50,7 @@ import Testing
         #expect(results.first?.errorCode == 0 && results.last?.errorCode == 44)
         #expect(results.last?.message.contains("10000") == true)
         let removed = try await alter(world, removed: [AccessRuleFilter()]).removed
-        #expect(removed.first?.rules.count == ClusterMetadata.accessRulesMax)
+        #expect(removed.first?.rules.count == results.count { $0.errorCode == 0 })
         #expect(world.log.store.metadata.accessRules.isEmpty)
     }
 }

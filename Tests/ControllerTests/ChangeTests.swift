@@ -51,6 +51,22 @@ import Testing
         #expect(try await history(world, after: change.version).changes.isEmpty)
     }
 
+    @Test func `no rule can be hidden among many: the audit names each one`() async throws {
+        let world = try await cluster()
+        let name = String(repeating: "t", count: 200)
+        let rules = (0..<100).map { AccessRule(.allow, "User:\($0)", .read, .topic(name)) }
+        let controller = world.controller
+        let request = AlterAccessRulesRequest(added: rules, removed: [])
+        _ = try await world.whileTicking { try await controller.alterAccessRules(request) }
+        let texts = try await history(world).changes.map { try ChangeRecord(json: $0).text }
+        let start = "Added access rules: "
+        let lines = texts.filter { $0.hasPrefix(start) }
+        #expect(lines.count == 2 && lines.allSatisfy { world.capture.last($0) != nil })
+        let named = lines.flatMap { $0.dropFirst(start.count).split(separator: ", ") }
+        let areAllNamed = named.map(String.init) == rules.map(\.description)
+        #expect(areAllNamed)
+    }
+
     @Test func `a move has its own line, which names the user as well`() async throws {
         let world = try await cluster()
         _ = try await world.createTopic("orders", partitions: 1, replicas: 1)
