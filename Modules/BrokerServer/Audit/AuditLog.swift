@@ -68,6 +68,11 @@ public struct AuditLog: Sendable {
 }
 
 extension AuditLog {
+    /// A client was not let in where a certificate has to say who it is.
+    func certificateRefused(address: String, reason: String) {
+        loginRefused(principal: nil, mechanism: "certificate", address: address, reason: reason)
+    }
+
     /// Tells of a denial as requests report it.
     func denied(_ denial: AccessDenial) {
         denied(
@@ -83,6 +88,9 @@ extension AuditLog {
 extension Broker {
     /// Says why a client's connection is closed: a login that has failed belongs to the audit.
     func tellClosed(_ peer: String, _ reason: KafkaCloseReason) {
+        if case .unknownCertificate = reason {
+            return audit.certificateRefused(address: peer, reason: "\(reason)")
+        }
         guard case .loginFailed(let login) = reason else {
             return watch.closed(peer, reason, logger)
         }

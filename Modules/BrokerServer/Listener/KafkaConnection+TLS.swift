@@ -20,6 +20,11 @@ extension KafkaConnection {
             return BrokerLogLines.connectionFailed(peer, error, broker.logger)
         }
         broker.metrics.handshakeFailed(at: listener.name, error.reason)
-        broker.watch.handshakeFailed(peer, listener.name, error, broker.logger)
+        switch error.reason {
+        case .certificateMissing, .certificateExpired, .certificateNotYetValid,
+            .certificateUntrusted, .certificateRevoked:
+            broker.audit.certificateRefused(address: peer, reason: "\(error)")
+        default: broker.watch.handshakeFailed(peer, listener.name, error, broker.logger)
+        }
     }
 }

@@ -47,7 +47,9 @@ final class LoginChecks {
     }
 
     /// The most that wait; further clients are told to come back.
-    static let waitingMax = 2_000
+    static let waitingMax = 10_000
+    /// The most that wait for one address, which must not take the places of all others.
+    static let waitingPerAddressMax = 2_000
 
     private let background: BackgroundWork
     private var waiting: [String: Deque<Check>] = [:]
@@ -71,7 +73,8 @@ final class LoginChecks {
         check: @escaping @Sendable () -> Result,
         then take: @escaping (Result?) -> Void
     ) -> Bool {
-        guard count < Self.waitingMax else { return false }
+        let own = waiting[address]?.count ?? 0
+        guard count < Self.waitingMax, own < Self.waitingPerAddressMax else { return false }
         let background = background
         let new = Check(
             isWanted: isWanted,

@@ -355,4 +355,22 @@ struct ClientQuotaTests {
         #expect(try await describe([("host", 2, nil)]).errorCode == 42)
         try await broker.stop()
     }
+
+    @Test func `a user's quota counts for who has logged in with that name`() async throws {
+        let scene = try await LoginScene.start()
+        try await scene.broker.createTopic("t")
+        let limits = ConfigDelta(set: TopicConfigs([ConfigEntry("producer_byte_rate", "1")]))
+        let entity = QuotaEntity(user: QuotaSubject(name: "alice"))
+        try await scene.commit(
+            .changeClientQuota(ClientQuotaChange(entity: entity, limits: limits))
+        )
+        for (user, isLimited) in [("alice", true), ("bob", false)] {
+            let client = try await scene.client()
+            #expect(try await client.logIn(user).errorCode == 0)
+            let produce = ServingTests.produceRequest("t", 0, testBatch(["more than ten bytes"]))
+            let answer = try await client.call(.produce, 9, produce, ProduceResponse.self)
+            #expect((answer.throttleTimeMs > 0) == isLimited, "\(user)")
+        }
+        try await scene.stop()
+    }
 }

@@ -363,22 +363,24 @@ struct LoginTests {
         #expect(order.withLock { $0 } == ["a1", "a2", "b1", "c1", "a3"])
     }
 
-    @Test func `there is an end to what waits`() async throws {
+    @Test func `there is an end to what waits, and one address leaves room for others`()
+        async throws
+    {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let gate = DispatchSemaphore(value: 0)
         try await loop.submit {
             let checks = LoginChecks(eventLoop: loop)
-            func add() -> Bool {
-                checks.make(
-                    for: "a",
-                    isWanted: { true },
-                    check: { gate.wait() },
-                    then: { _ in }
-                )
+            // The first check ends only after this turn of the loop; all others wait behind it.
+            var isWanted = true
+            func taken(of address: String) -> Int {
+                (0..<3_000).count { _ in
+                    checks.make(for: address, isWanted: { isWanted }, check: {}, then: { _ in })
+                }
             }
-            for _ in 0...LoginChecks.waitingMax { #expect(add()) }
-            #expect(!add())
-            for _ in 0...LoginChecks.waitingMax { gate.signal() }
+            let most = LoginChecks.waitingPerAddressMax
+            #expect(
+                ["a", "b", "c", "d", "e", "f"].map(taken) == [most + 1, most, most, most, most, 0]
+            )
+            isWanted = false
         }.get()
     }
 }

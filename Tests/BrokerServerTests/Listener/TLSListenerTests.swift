@@ -29,7 +29,7 @@ private final class TestCertificates {
 
     deinit { try? FileManager.default.removeItem(at: folder) }
 
-    private func path(_ name: String) -> String { folder.appendingPathComponent(name).path }
+    func path(_ name: String) -> String { folder.appendingPathComponent(name).path }
 
     private func write(_ name: String, _ text: String) throws {
         try Data(text.utf8).write(to: folder.appendingPathComponent(name))
@@ -128,9 +128,16 @@ extension TestClient {
         #expect(try await broker.principals() == ["ALICE"])
         let bob = try await TestClient.connect(port: port, as: certificates.identity("bob"))
         try await bob.waitForClose()
-        #expect(
-            broker.log.texts.contains { $0.contains("make no user of") && $0.contains("CN=bob") }
-        )
+        let refusal = "Refused the login of a client at 127.0.0.1 with certificate: "
+        #expect(broker.log.last(refusal)?.text.contains("CN=bob") == true)
+        // It believes the broker, and has no certificate of its own.
+        let trust = try TLSTrust(authorities: certificates.path("ca.crt"))
+        let nameless = try await TestClient.connect(port: port) {
+            try trust.addClient(to: $0, host: "127.0.0.1", checksHost: true)
+        }
+        try await nameless.waitForClose()
+        try await broker.reference.run { _ in }
+        #expect(broker.log.texts.count { $0.hasPrefix(refusal) } == 2)
         // A plain client sends its request in the place of a handshake.
         let plain = try await TestClient.connect(port: port)
         try await plain.push(TestClient.frame(.metadata, 9, MetadataRequest()))
