@@ -26,6 +26,19 @@ extension ClusterTests {
                 return answer.output
             }
 
+            /// Makes certificates for the machine b1, and a folder with the settings as shipped.
+            func prepareMachine() async throws -> String {
+                _ = try await done("init", "--broker", "1=b1", "--controller", "1=b1")
+                let etc = "\(folder)/etc"
+                try Places.makeFolder(etc)
+                let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
+                for (example, file) in [("broker1", "brokerd"), ("controller1", "controllerd")] {
+                    let text = readFile("\(root)/configs/\(example).yaml")
+                    try writeFile("\(etc)/\(file).yaml", text)
+                }
+                return etc
+            }
+
             func certificate(_ path: String) throws -> Certificate {
                 try Certificate(pem: readFile("\(store)/\(path)"))
             }
@@ -129,14 +142,7 @@ extension ClusterTests {
 
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
-                _ = try await desk.done("init", "--broker", "1=b1", "--controller", "1=b1")
-                let etc = "\(desk.folder)/etc"
-                try Places.makeFolder(etc)
-                let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-                for (example, file) in [("broker1", "brokerd"), ("controller1", "controllerd")] {
-                    let text = readFile("\(root)/configs/\(example).yaml")
-                    try writeFile("\(etc)/\(file).yaml", text)
-                }
+                let etc = try await desk.prepareMachine()
                 let folder = "\(desk.store)/machines/b1"
                 let before = readFile("\(etc)/brokerd.yaml")
                 let installed = try await desk.cert("install", folder, "--etc", etc)
@@ -175,6 +181,46 @@ extension ClusterTests {
                 let other = try await desk.cert("install", folder, "--etc", etc)
                 #expect(other.exit == .status(1), "nobody was there to agree: \(other.report)")
                 #expect(try await desk.cert("install", folder, "--etc", etc, "--yes").isSuccess)
+            }
+        }
+
+        @Test func `with credentials the files are root's alone, also after a renewal`()
+            async throws
+        {
+            try await onDesk { desk in
+                let etc = try await desk.prepareMachine()
+                let units = "\(desk.folder)/units"
+                let folder = "\(desk.store)/machines/b1"
+                for flag in ["--credentials", "--yes"] {
+                    let done = try await desk.cert(
+                        "install",
+                        folder,
+                        "--etc",
+                        etc,
+                        "--units",
+                        units,
+                        flag
+                    )
+                    #expect(done.output.contains("daemon-reload"), "\(done.report)")
+                    #expect(desk.mode("\(etc)/tls") == 0o700)
+                    #expect(desk.mode("\(etc)/tls/peer.key") == 0o600)
+                }
+                for daemon in ["brokerd", "controllerd"] {
+                    let dropIn = readFile("\(units)/\(daemon).service.d/credentials.conf")
+                    let names = readFile("\(etc)/\(daemon).yaml").split(separator: "\n")
+                        .filter { $0.contains(": credential:") && !$0.contains("#") }
+                        .compactMap { $0.split(separator: ":").last }
+                    #expect(names.count == 8, "\(daemon): \(names)")
+                    #expect(names.allSatisfy { dropIn.contains("\nLoadCredential=\($0):/") })
+                    // As systemd would start it: the check reads every file.
+                    let checked = try await runCommand(
+                        "env",
+                        ["CREDENTIALS_DIRECTORY=\(etc)/tls", Places.product(daemon)]
+                            + ["--config", "\(etc)/\(daemon).yaml", "--check-config"],
+                        in: desk.folder
+                    )
+                    #expect(checked.isSuccess, "\(checked.report)")
+                }
             }
         }
 

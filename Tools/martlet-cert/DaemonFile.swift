@@ -7,6 +7,8 @@ struct DaemonFile {
     private let path: String
     private let settings: SettingsText
     private let isBroker: Bool
+    /// The systemd unit that reads this file: `brokerd.service`, `brokerd@2.service`.
+    let unit: String
 
     /// Finds the settings of the daemon that a fragment is for, such as `brokerd-1.yaml`; nil for
     /// none.
@@ -22,6 +24,8 @@ struct DaemonFile {
             let found = SettingsText(text)
             guard found.value(key) == String(parts[1]) else { continue }
             (self.path, settings) = (path, found)
+            let isInstance = isBroker && path.hasSuffix("/\(fragment)")
+            unit = isInstance ? "\(parts[0])@\(parts[1]).service" : "\(parts[0]).service"
             return
         }
         return nil
@@ -30,9 +34,9 @@ struct DaemonFile {
     /// Adds the keys that are missing or off, or says which ones there are to add.
     ///
     /// - Returns: whether the file has changed.
-    func add(_ wanted: SettingsText, filesIn folder: String) throws -> Bool {
+    func add(_ wanted: SettingsText, filesAt prefix: String) throws -> Bool {
         var new = settings
-        let outcome = new.add(wanted, filesIn: folder)
+        let outcome = new.add(wanted, filesAt: prefix)
         if !outcome.kept.isEmpty {
             let names = outcome.kept.joined(separator: ", ")
             Terminal.put("\(path) has other values, which stay as they are: \(names)\n")

@@ -15,7 +15,7 @@ struct DaemonFragment {
     static func all(of machine: Machine) -> [DaemonFragment] {
         machine.brokers.map { broker($0, on: machine) }
             + machine.controllers.map { number in
-                DaemonFragment(file: "controllerd-\(number).yaml", text: peers)
+                DaemonFragment(file: "controllerd-\(number).yaml", text: "\(server)\n\(peers)")
             }
     }
 
@@ -46,16 +46,21 @@ struct DaemonFragment {
               certificates:
             \(addresses(certificatePort))
                 tls: mutual
-            tls:
-              certificate: \(folder)/server.crt
-              key: \(folder)/server.key
-              client_ca: \(folder)/client-ca.crt
-              revoked: \(folder)/client-revoked
+            \(server)
             super_users: ["User:\(Administrator.name)"]
             \(peers)
             """
         return DaemonFragment(file: "brokerd-\(number).yaml", text: text)
     }
+
+    /// For clients, and for `http_tls`.
+    private static let server = """
+        tls:
+          certificate: \(folder)/server.crt
+          key: \(folder)/server.key
+          client_ca: \(folder)/client-ca.crt
+          revoked: \(folder)/client-revoked
+        """
 
     /// `optional` at first: daemons that have no certificate yet can still join.
     private static let peers = """

@@ -16,6 +16,10 @@ struct Install: ToolCommand {
             Daemons talk to each other with and without certificates at first (peer_tls.mode: \
             optional), so that they can be restarted one after another. Once all have \
             certificates, set it to on; a new cluster can begin so: --peers on.
+
+            With --credentials the files belong to root alone, and systemd hands the daemons \
+            copies at their start. New certificates then need a restart, not only a reload. Later \
+            runs keep to that.
             """
     )
 
@@ -36,6 +40,12 @@ struct Install: ToolCommand {
     @Option(help: "What peer_tls.mode becomes, if it is not set yet.")
     var peers = Peers.optional
 
+    @Flag(help: "Hand the files to the daemons as credentials of their systemd units.")
+    var credentials = false
+
+    @Option(help: ArgumentHelp("Where the units' drop-ins go.", valueName: "dir"))
+    var units = "/etc/systemd/system"
+
     @Flag(help: "Replace other keys without asking.")
     var yes = false
 
@@ -54,22 +64,47 @@ struct Install: ToolCommand {
                 throw ToolFailure(.refused, "nothing was changed")
             }
         }
-        let owner = Self.owner()
-        try SmallFiles.makeFolder(tls, mode: 0o750, owner: owner)
+        let daemons = try daemons()
+        // Otherwise a renewal would open the keys to the daemons' group again.
+        let asCredentials =
+            try credentials
+            || daemons.contains { try $0.file.map { try dropIn(of: $0).isInstalled } ?? false }
+        let owner = asCredentials ? nil : Self.owner()
+        let (folderMode, fileMode): (mode_t, mode_t) =
+            asCredentials ? (0o700, 0o600) : (0o750, 0o640)
+        try SmallFiles.makeFolder(tls, mode: folderMode, owner: owner)
         // One that was there may have been closed to the daemons.
-        try SmallFiles.setAccess(to: tls, mode: 0o750, owner: owner)
+        try SmallFiles.setAccess(to: tls, mode: folderMode, owner: owner)
         // Keys first: a daemon that reads a pair half-way keeps what it has.
         for (name, text) in files.sorted(by: {
             $0.name.hasSuffix(".key") && !$1.name.hasSuffix(".key")
         }) {
-            try SmallFiles.write(text, to: "\(tls)/\(name)", mode: 0o640, owner: owner)
+            try SmallFiles.write(text, to: "\(tls)/\(name)", mode: fileMode, owner: owner)
         }
         Terminal.put("installed \(files.count) files in \(tls)\n")
-        let isChanged = try installSettings()
-        Terminal.put(
-            isChanged
-                ? "now restart the daemons here: systemctl restart brokerd (controllerd)\n"
-                : "now: systemctl reload brokerd (controllerd)\n"
+        if asCredentials {
+            for case let daemon? in daemons.map(\.file) {
+                try dropIn(of: daemon).write(files.map(\.name))
+            }
+        }
+        let isChanged = try installSettings(
+            daemons,
+            filesAt: asCredentials ? "credential:" : "\(tls)/"
+        )
+        let restart = "systemctl restart brokerd (controllerd)"
+        if asCredentials {
+            Terminal.put("now: systemctl daemon-reload, and \(restart)\n")
+        } else if isChanged {
+            Terminal.put("now restart the daemons here: \(restart)\n")
+        } else {
+            Terminal.put("now: systemctl reload brokerd (controllerd)\n")
+        }
+    }
+
+    private func dropIn(of daemon: DaemonFile) -> CredentialsDropIn {
+        CredentialsDropIn(
+            folder: "\(units)/\(daemon.unit).d",
+            files: "\(SmallFiles.whole(etc))/tls"
         )
     }
 
@@ -113,22 +148,33 @@ struct Install: ToolCommand {
 
     // MARK: Settings
 
+    /// A daemon of the machine: the name and the text of its fragment, and its settings, if it has
+    /// some here.
+    private typealias Daemon = (name: String, fragment: String, file: DaemonFile?)
+
+    private func daemons() throws -> [Daemon] {
+        try SmallFiles.names(in: folder).filter { $0.hasSuffix(".yaml") }.compactMap { name in
+            guard let text = try SmallFiles.read("\(folder)/\(name)") else { return nil }
+            return (name, text, try DaemonFile(for: name, in: etc))
+        }
+    }
+
     /// Adds what the daemons' settings lack, or prints it.
     ///
+    /// - Parameter prefix: what stands before the name of a file in the settings.
     /// - Returns: whether a file was changed.
-    private func installSettings() throws -> Bool {
+    private func installSettings(_ daemons: [Daemon], filesAt prefix: String) throws -> Bool {
         var isChanged = false
-        for name in SmallFiles.names(in: folder) where name.hasSuffix(".yaml") {
-            guard let text = try SmallFiles.read("\(folder)/\(name)") else { continue }
+        for (name, text, file) in daemons {
             let fragment = SettingsText(
-                text.replacing(DaemonFragment.folder, with: "\(etc)/tls")
+                text.replacing("\(DaemonFragment.folder)/", with: prefix)
                     .replacing("mode: optional", with: "mode: \(peers.rawValue)")
             )
-            guard let daemon = try DaemonFile(for: name, in: etc) else {
+            guard let file else {
                 Terminal.put("\n\(etc) has no settings for \(name). They need:\n\(fragment.text)\n")
                 continue
             }
-            if try daemon.add(fragment, filesIn: "\(etc)/tls") { isChanged = true }
+            if try file.add(fragment, filesAt: prefix) { isChanged = true }
         }
         return isChanged
     }

@@ -26,9 +26,10 @@ struct SettingsText {
 
     /// Adds keys with what belongs to them, as far as they are missing, off or empty.
     ///
-    /// - Parameter folder: where the files lie that the new values name. What the settings are
-    ///   shipped with names the same files in ``DaemonFragment/folder``, and counts as empty.
-    mutating func add(_ wanted: SettingsText, filesIn folder: String) -> Outcome {
+    /// - Parameter prefix: what stands before the name of a file in the new values. What the
+    ///   settings are shipped with names the same files in ``DaemonFragment/folder``, and counts as
+    ///   empty.
+    mutating func add(_ wanted: SettingsText, filesAt prefix: String) -> Outcome {
         var outcome = Outcome()
         for key in wanted.lines.compactMap(Self.key) {
             guard let source = wanted.place(of: key) else { continue }
@@ -45,7 +46,7 @@ struct SettingsText {
                 lines.replaceSubrange(place, with: block)
                 outcome.changed.append(key)
             } else if Self.value(present[0]).isEmpty, Self.isFlat(block) {
-                add(block.dropFirst(), below: key, filesIn: folder, &outcome)
+                add(block.dropFirst(), below: key, filesAt: prefix, &outcome)
             } else {
                 outcome.kept.append(key)
             }
@@ -59,7 +60,7 @@ struct SettingsText {
     private mutating func add(
         _ wanted: ArraySlice<String>,
         below group: String,
-        filesIn folder: String,
+        filesAt prefix: String,
         _ outcome: inout Outcome
     ) {
         for line in wanted {
@@ -74,7 +75,7 @@ struct SettingsText {
                 continue
             }
             if Self.value(lines[index]) == Self.value(own) { continue }
-            let shipped = Self.value(own).replacing(folder, with: DaemonFragment.folder)
+            let shipped = Self.value(own).replacing(prefix, with: "\(DaemonFragment.folder)/")
             if ["", "off", shipped].contains(Self.value(lines[index])) {
                 lines[index] = own
                 outcome.changed.append("\(group).\(name)")
