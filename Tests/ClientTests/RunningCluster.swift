@@ -38,7 +38,9 @@ struct RunningCluster: SuiteTrait, TestScoping {
             if let certificates = cluster.certificates {
                 let folder = certificates.folder
                 try certificates.writeClient("carol")
-                try writeFile("\(folder)/oauth.token", readFile("\(keys)/oauth.token"))
+                for name in ["oauth.token", "expired.token"] {
+                    try writeFile("\(folder)/\(name)", readFile("\(keys)/\(name)"))
+                }
                 try await Self.run("secure_setup.py", [cluster.bootstrap, folder])
                 current.secure = (folder, cluster.loginBootstrap)
             }

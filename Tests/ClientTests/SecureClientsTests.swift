@@ -53,7 +53,7 @@ private struct SecureClient {
             [
                 "-Dorg.apache.logging.log4j.level=WARN", "-cp",
                 "\(sources)/../../.build/clients/java/*", "\(sources)/java/SecureJavaClient.java",
-                mechanism, brokers, "secure-kcat", folder,
+                mechanism, brokers, "secure-kcat", folder, cluster.bootstrap,
             ],
             in: cluster.directory
         )
@@ -75,10 +75,23 @@ struct SecureClientsTests {
         try await SecureClient().play(library.rawValue, mechanism)
     }
 
-    @Test func `a right that is taken away ends a producer's work, until it is given back`()
-        async throws
-    {
-        try await SecureClient().play("withdrawn", "SCRAM-SHA-512")
+    @Test(arguments: Library.allCases.map(\.rawValue) + ["kcat"])
+    func `a right that is taken away ends a producer's work, until it is given back`(
+        client: String
+    ) async throws {
+        try await SecureClient().play("withdrawn-\(client)", "SCRAM-SHA-512")
+    }
+
+    /// kcat cannot be given a token. It can only make one itself, which nobody has signed.
+    @Test func `a token that kcat has made up is refused`() async throws {
+        let client = try SecureClient()
+        let settings = [
+            "bootstrap.servers=\(client.login)", "security.protocol=sasl_ssl",
+            "ssl.ca.location=\(client.folder)/client-ca.crt", "sasl.mechanisms=OAUTHBEARER",
+            "enable.sasl.oauthbearer.unsecure.jwt=true", "sasl.oauthbearer.config=principal=admin",
+        ]
+        let answer = try await client.kcat(settings, ["-L", "-m", "2"])
+        #expect(!answer.isSuccess && answer.errors.contains("signed with none"), "\(answer.report)")
     }
 
     @Test(arguments: ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "certificate"])
@@ -129,7 +142,7 @@ struct SecureClientsTests {
 
     @Test(
         .enabled(if: areOtherClientsWanted, "needs MARTLET_ALL=1"),
-        arguments: ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "certificate"]
+        arguments: mechanisms
     )
     func `the official Java client writes and reads`(mechanism: String) async throws {
         let result = try await SecureClient().java(mechanism)

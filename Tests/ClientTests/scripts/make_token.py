@@ -3,7 +3,7 @@
     make_token.py FOLDER
 
 FOLDER gets `oauth.jwks`, which the brokers read, and `oauth.token`, which says that its owner is
-`robot`.
+`robot`. `expired.token` says the same, but has ended an hour ago.
 """
 
 import base64
@@ -32,17 +32,18 @@ def main():
     public = {"kty": "RSA", "kid": "one", "alg": "RS256", "use": "sig", "e": "AQAB"}
     (folder / "oauth.jwks").write_text(json.dumps({"keys": [{**public, "n": coded(number)}]}))
     now = int(time.time())
-    claims = {
-        "iss": "https://login.example",
-        "aud": "martlet",
-        "sub": "robot",
-        "iat": now,
-        "exp": now + 3600,
-    }
-    parts = [{"alg": "RS256", "typ": "JWT", "kid": "one"}, claims]
-    text = ".".join(coded(json.dumps(part).encode()) for part in parts)
-    signature = openssl("dgst", "-sha256", "-sign", str(key), data=text.encode())
-    (folder / "oauth.token").write_text(f"{text}.{coded(signature)}")
+    for name, end in (("oauth", now + 3600), ("expired", now - 3600)):
+        claims = {
+            "iss": "https://login.example",
+            "aud": "martlet",
+            "sub": "robot",
+            "iat": end - 3600,
+            "exp": end,
+        }
+        parts = [{"alg": "RS256", "typ": "JWT", "kid": "one"}, claims]
+        text = ".".join(coded(json.dumps(part).encode()) for part in parts)
+        signature = openssl("dgst", "-sha256", "-sign", str(key), data=text.encode())
+        (folder / f"{name}.token").write_text(f"{text}.{coded(signature)}")
 
 
 main()

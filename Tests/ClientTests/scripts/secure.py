@@ -2,11 +2,20 @@
 
     secure.py SCENARIO BOOTSTRAP TOPIC MECHANISM FOLDER LOGIN
 
-SCENARIO is a library, or `withdrawn`. BOOTSTRAP asks for certificates, LOGIN for passwords and
-tokens. MECHANISM is one of SASL's, or `certificate`. secure_setup.py has made users and rights.
+SCENARIO is a library, or `withdrawn-` and a library or `kcat`. BOOTSTRAP asks for certificates,
+LOGIN for passwords and tokens. MECHANISM is one of SASL's, or `certificate`. secure_setup.py has
+made users and rights.
 """
 
+import asyncio
+import contextlib
+import functools
+import io
+import logging
 import pathlib
+import subprocess
+import tempfile
+import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 from confluent_kafka.admin import (
@@ -21,7 +30,7 @@ from confluent_kafka.admin import (
 
 from scenario import PATIENCE, Failed, equal, expect, records, run, until
 
-PASSWORD = "open sesame, or: \"never\", \\ = ,"
+PASSWORD = 'open sesame, or: "never", \\ = ,'
 
 
 def administrator(bootstrap, folder):
@@ -43,6 +52,13 @@ def create(admin, topic):
         future.result(timeout=PATIENCE)
 
 
+def token(folder, password):
+    """The token that goes with a password: the wrong one has expired."""
+    return pathlib.Path(
+        folder, "oauth.token" if password == PASSWORD else "expired.token"
+    ).read_text()
+
+
 def librdkafka(mechanism, folder, password):
     if mechanism == "certificate":
         return certificate(folder, "carol")
@@ -52,10 +68,7 @@ def librdkafka(mechanism, folder, password):
         "sasl.mechanisms": mechanism,
     }
     if mechanism == "OAUTHBEARER":
-        import time
-
-        token = pathlib.Path(folder, "oauth.token").read_text()
-        return {**found, "oauth_cb": lambda _: (token, time.time() + 3600)}
+        return {**found, "oauth_cb": lambda _: (token(folder, password), time.time() + 3600)}
     return {**found, "sasl.username": "alice", "sasl.password": password}
 
 
@@ -97,12 +110,12 @@ def confluent(bootstrap, topic, mechanism, folder, login):
     consumer.close()
     refused = send(Producer(settings()), "salaries", [(b"k", b"v")])
     equal(refused, [KafkaError.TOPIC_AUTHORIZATION_FAILED], "another topic")
-    if "sasl.password" in settings():
+    if mechanism != "certificate":
         errors = []
         stranger = Producer(settings("wrong", error_cb=lambda error: errors.append(error.code())))
         until(
             lambda: stranger.poll(0.1) >= 0 and KafkaError._AUTHENTICATION in errors,
-            "a wrong password is refused",
+            "a wrong password or an expired token is refused",
         )
 
 
@@ -131,8 +144,12 @@ def kafka_python(bootstrap, topic, mechanism, folder, login):
     from kafka.net.sasl.oauth import AbstractTokenProvider
 
     class Token(AbstractTokenProvider):
+        def __init__(self, password):
+            super().__init__()
+            self.text = token(folder, password)
+
         def token(self):
-            return pathlib.Path(folder, "oauth.token").read_text()
+            return self.text
 
     create(administrator(bootstrap, folder), topic)
 
@@ -142,7 +159,7 @@ def kafka_python(bootstrap, topic, mechanism, folder, login):
         if mechanism == "certificate":
             found |= {"ssl_certfile": f"{folder}/carol.crt", "ssl_keyfile": f"{folder}/carol.key"}
         if mechanism == "OAUTHBEARER":
-            found["sasl_oauth_token_provider"] = Token()
+            found["sasl_oauth_token_provider"] = Token(password)
         found["bootstrap_servers"] = (bootstrap if mechanism == "certificate" else login).split(",")
         return found
 
@@ -167,18 +184,22 @@ def kafka_python(bootstrap, topic, mechanism, folder, login):
     except TopicAuthorizationFailedError:
         pass
     producer.close()
-    if "sasl_plain_password" in settings():
-        try:
-            stranger = KafkaProducer(max_block_ms=10000, **settings("wrong"))
-            stranger.send(topic, b"more").get(PATIENCE)
-        except AnyError:
-            return
-        raise Failed("a wrong password was taken")
+    if mechanism != "certificate":
+        # The library tries again until its time is up, and tells the reason only in its log.
+        log = io.StringIO()
+        logging.getLogger("kafka").addHandler(logging.StreamHandler(log))
+
+        def is_refused():
+            try:
+                KafkaProducer(bootstrap_timeout_ms=1000, **settings("wrong"))
+            except AnyError:
+                return "Authentication failed" in log.getvalue()
+            raise Failed("a wrong password or an expired token was taken")
+
+        until(is_refused, "a wrong password or an expired token is refused")
 
 
 async def aiokafka(bootstrap, topic, mechanism, folder, login):
-    import asyncio
-
     from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
     from aiokafka.abc import AbstractTokenProvider
     from aiokafka.errors import KafkaError as AnyError
@@ -186,8 +207,12 @@ async def aiokafka(bootstrap, topic, mechanism, folder, login):
     from aiokafka.helpers import create_ssl_context
 
     class Token(AbstractTokenProvider):
+        def __init__(self, password):
+            super().__init__()
+            self.text = token(folder, password)
+
         async def token(self):
-            return pathlib.Path(folder, "oauth.token").read_text()
+            return self.text
 
     await asyncio.to_thread(create, administrator(bootstrap, folder), topic)
 
@@ -197,7 +222,7 @@ async def aiokafka(bootstrap, topic, mechanism, folder, login):
         if mechanism == "certificate":
             own = {"certfile": f"{folder}/carol.crt", "keyfile": f"{folder}/carol.key"}
         if mechanism == "OAUTHBEARER":
-            found["sasl_oauth_token_provider"] = Token()
+            found["sasl_oauth_token_provider"] = Token(password)
         found["ssl_context"] = create_ssl_context(cafile=f"{folder}/client-ca.crt", **own)
         found["bootstrap_servers"] = bootstrap if mechanism == "certificate" else login
         return found
@@ -207,9 +232,7 @@ async def aiokafka(bootstrap, topic, mechanism, folder, login):
     await producer.start()
     for key, value in items:
         await producer.send_and_wait(topic, value, key)
-    consumer = AIOKafkaConsumer(
-        topic, group_id=topic, auto_offset_reset="earliest", **settings()
-    )
+    consumer = AIOKafkaConsumer(topic, group_id=topic, auto_offset_reset="earliest", **settings())
     await consumer.start()
     got = [await consumer.getone() for _ in items]
     equal([(message.key, message.value) for message in got], items, "what was read")
@@ -220,7 +243,7 @@ async def aiokafka(bootstrap, topic, mechanism, folder, login):
     except TopicAuthorizationFailedError:
         pass
     await producer.stop()
-    if "sasl_plain_password" in settings():
+    if mechanism != "certificate":
         stranger = AIOKafkaProducer(**settings("wrong"))
         try:
             await stranger.start()
@@ -228,17 +251,16 @@ async def aiokafka(bootstrap, topic, mechanism, folder, login):
             return
         finally:
             await stranger.stop()
-        raise Failed("a wrong password was taken")
+        raise Failed("a wrong password or an expired token was taken")
 
 
-def withdrawn(bootstrap, topic, mechanism, folder, login):
-    """A right is taken away while its user is at work, and comes back."""
+def withdrawn(producing, bootstrap, topic, mechanism, folder, login):
+    """A right is taken away while its user is at work, and comes back.
+
+    `producing` gives a function that sends with one producer, and says whether it had the right.
+    """
     admin = administrator(bootstrap, folder)
     create(admin, topic)
-    found = librdkafka(mechanism, folder, PASSWORD)
-    quick = {"message.timeout.ms": 20000, "topic.metadata.refresh.interval.ms": 200}
-    producer = Producer({"bootstrap.servers": login, **quick, **found})
-    equal(send(producer, topic, [(b"k", b"1")]), [None], "errors at first")
     right = (
         ResourceType.TOPIC,
         "secure-",
@@ -248,15 +270,120 @@ def withdrawn(bootstrap, topic, mechanism, folder, login):
         AclOperation.WRITE,
         AclPermissionType.ALLOW,
     )
-    removed = []
-    for future in admin.delete_acls([AclBindingFilter(*right)]).values():
-        removed += future.result(timeout=PATIENCE)
-    equal(len(removed), 1, "rules that were removed")
-    refusal = [KafkaError.TOPIC_AUTHORIZATION_FAILED]
-    until(lambda: send(producer, topic, [(b"k", b"2")]) == refusal, "writing is refused")
-    for future in admin.create_acls(removed).values():
-        future.result(timeout=PATIENCE)
-    until(lambda: send(producer, topic, [(b"k", b"3")]) == [None], "writing is allowed again")
+    with producing(topic, mechanism, folder, login) as is_allowed:
+        expect(is_allowed(), "writing is refused at first")
+        removed = []
+        for future in admin.delete_acls([AclBindingFilter(*right)]).values():
+            removed += future.result(timeout=PATIENCE)
+        equal(len(removed), 1, "rules that were removed")
+        try:
+            until(lambda: not is_allowed(), "writing is refused")
+        finally:
+            for future in admin.create_acls(removed).values():
+                future.result(timeout=PATIENCE)
+        until(is_allowed, "writing is allowed again")
+
+
+@contextlib.contextmanager
+def confluent_producing(topic, mechanism, folder, login):
+    found = librdkafka(mechanism, folder, PASSWORD)
+    quick = {"message.timeout.ms": 20000, "topic.metadata.refresh.interval.ms": 200}
+    producer = Producer({"bootstrap.servers": login, **quick, **found})
+
+    def is_allowed():
+        (error,) = send(producer, topic, [(b"k", b"v")])
+        expect(error in (None, KafkaError.TOPIC_AUTHORIZATION_FAILED), f"error {error}")
+        return error is None
+
+    yield is_allowed
+
+
+@contextlib.contextmanager
+def kafka_python_producing(topic, mechanism, folder, login):
+    from kafka import KafkaProducer
+    from kafka.errors import TopicAuthorizationFailedError
+
+    producer = KafkaProducer(
+        bootstrap_servers=login.split(","),
+        ssl_cafile=f"{folder}/client-ca.crt",
+        # With idempotence this library never sends again after one refusal.
+        enable_idempotence=False,
+        **python(mechanism, folder, PASSWORD),
+    )
+
+    def is_allowed():
+        with contextlib.suppress(TopicAuthorizationFailedError):
+            return producer.send(topic, b"v").get(PATIENCE) is not None
+        return False
+
+    yield is_allowed
+    producer.close()
+
+
+@contextlib.contextmanager
+def aiokafka_producing(topic, mechanism, folder, login):
+    from aiokafka import AIOKafkaProducer
+    from aiokafka.errors import TopicAuthorizationFailedError
+    from aiokafka.helpers import create_ssl_context
+
+    async def start():
+        producer = AIOKafkaProducer(
+            bootstrap_servers=login,
+            ssl_context=create_ssl_context(cafile=f"{folder}/client-ca.crt"),
+            **python(mechanism, folder, PASSWORD),
+        )
+        await producer.start()
+        return producer
+
+    def is_allowed():
+        with contextlib.suppress(TopicAuthorizationFailedError):
+            return loop.run(producer.send_and_wait(topic, b"v")) is not None
+        return False
+
+    with asyncio.Runner() as loop:
+        producer = loop.run(start())
+        yield is_allowed
+        loop.run(producer.stop())
+
+
+@contextlib.contextmanager
+def kcat_producing(topic, mechanism, folder, login):
+    settings = librdkafka(mechanism, folder, PASSWORD)
+    options = [word for key, value in settings.items() for word in ("-X", f"{key}={value}")]
+    command = ["kcat", "-P", "-vv", "-b", login, "-t", topic, *options]
+    kcat = None
+
+    def is_allowed():
+        nonlocal kcat
+        # It ends when it is refused.
+        if kcat is None or kcat.poll() is not None:
+            kcat = subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log, bufsize=0)
+        start = path.stat().st_size
+
+        def outcome():
+            has_ended = kcat.poll() is not None
+            # kcat reads whole blocks, and tells of a message only when the next one comes.
+            with contextlib.suppress(BrokenPipeError):
+                kcat.stdin.write(b"v" * 2000 + b"\n")
+            said = path.read_text()
+            if "Topic authorization failed" in said[start:]:
+                return "refused"
+            # It may have been refused just before.
+            if has_ended:
+                expect("Topic authorization failed" in said, f"kcat has ended: {said[-500:]}")
+                return "refused"
+            return "delivered" in said[start:] and "delivered"
+
+        return until(outcome, "kcat tells what became of a message") == "delivered"
+
+    with tempfile.NamedTemporaryFile() as log:
+        path = pathlib.Path(log.name)
+        try:
+            yield is_allowed
+        finally:
+            if kcat:
+                kcat.kill()
+                kcat.wait()
 
 
 if __name__ == "__main__":
@@ -265,6 +392,9 @@ if __name__ == "__main__":
             "confluent-kafka": confluent,
             "kafka-python": kafka_python,
             "aiokafka": aiokafka,
-            "withdrawn": withdrawn,
+            "withdrawn-confluent-kafka": functools.partial(withdrawn, confluent_producing),
+            "withdrawn-kafka-python": functools.partial(withdrawn, kafka_python_producing),
+            "withdrawn-aiokafka": functools.partial(withdrawn, aiokafka_producing),
+            "withdrawn-kcat": functools.partial(withdrawn, kcat_producing),
         }
     )
