@@ -59,6 +59,9 @@ class Cluster:
     def __init__(self, binaries, home, disk=None, **settings):
         self.binaries, self.home, self.disk = binaries, home, disk or home
         self.processes = {}
+        # How the scenario's own clients reach the brokers: librdkafka's settings, and the options
+        # of the verbs. And what it shows to read metrics, if these are served with TLS.
+        self.client, self.options, self.https = IMPATIENT, ["--bootstrap", BOOTSTRAP], None
         home.mkdir(parents=True, exist_ok=True)
         for name in HTTP:
             text = (ROOT / f"configs/{name}.yaml").read_text()
@@ -68,7 +71,7 @@ class Cluster:
             for key, value in settings.items():
                 # What only the controllers or only the brokers know is set for them alone.
                 text = re.sub(rf"(?m)^{key}: .*$", f"{key}: {value}", text)
-            (home / f"{name}.yaml").write_text(text)
+            self.settings(name).write_text(text)
 
     def __enter__(self):
         return self
@@ -83,7 +86,7 @@ class Cluster:
             program = "controllerd" if name.startswith("controller") else "brokerd"
             with open(self.log(name), "ab") as log:
                 self.processes[name] = subprocess.Popen(
-                    [self.binaries / program, "--config", self.home / f"{name}.yaml"]
+                    [self.binaries / program, "--config", self.settings(name)]
                     + ["--data-directory", self.data(name)],
                     stdin=subprocess.DEVNULL,
                     stdout=log,
@@ -123,6 +126,26 @@ class Cluster:
                 time.sleep(0.2)
             process.wait(60)
 
+    def restart(self, name):
+        """Asks a daemon to stop, and starts it again."""
+        process = self.processes.pop(name)
+        process.send_signal(signal.SIGTERM)
+        process.wait(120)
+        self.start(name)
+
+    def settings(self, name):
+        """A daemon's settings file, by the name under which `martlet cert install` finds it."""
+        role, number = re.fullmatch(r"(\D+)(\d+)", name).groups()
+        return self.home / f"{role}d-{number}.yaml"
+
+    def change(self, pattern, replacement, *names):
+        """Changes lines in the settings of daemons, of all if none is named."""
+        for path in map(self.settings, names or HTTP):
+            text, count = re.subn(f"(?m){pattern}", replacement, path.read_text())
+            if not count:
+                raise Failure(f"{path} has no line like {pattern}")
+            path.write_text(text)
+
     def data(self, name):
         return self.disk / name
 
@@ -137,12 +160,16 @@ class Cluster:
         """The numbers that a pattern has found in what daemons have logged, in no order."""
         return [int(number) for number in re.findall(text, self.lines())]
 
+    def get(self, name, path, patience):
+        """What a daemon's HTTP listener answers; raises an OSError unless that is 200."""
+        address = f"{'https' if self.https else 'http'}://127.0.0.1:{HTTP[name]}{path}"
+        with urllib.request.urlopen(address, timeout=patience, context=self.https) as answer:
+            return answer.read().decode()
+
     def health(self, name):
         """What a daemon's /health says; None if it does not answer with 200."""
         try:
-            address = f"http://127.0.0.1:{HTTP[name]}/health"
-            with urllib.request.urlopen(address, timeout=2) as answer:
-                return answer.read().decode() if answer.status == 200 else None
+            return self.get(name, "/health", 2)
         except OSError:
             return None
 
@@ -152,8 +179,7 @@ class Cluster:
         Its name without "martlet_", which 0.6.0 did not put before it.
         """
         try:
-            address = f"http://127.0.0.1:{HTTP[name]}/metrics"
-            text = urllib.request.urlopen(address, timeout=5).read().decode()
+            text = self.get(name, "/metrics", 5)
         except OSError:
             return 0
         return sum(float(v) for v in re.findall(rf"^(?:martlet_)?{metric}(?:{{.*}})? (\S+)$", text, re.M))
@@ -169,17 +195,38 @@ class Cluster:
             int(re.search(rf"{field}:\s+(\d+)", status)[1]) * 1024 for field in ("VmRSS", "RssAnon")
         ]
 
-    def run(self, tool, *arguments, patience=600):
+    def processor_seconds(self, *names):
+        """How much of the processors some daemons have used so far."""
+        ticks = 0
+        for name in names:
+            status = pathlib.Path(f"/proc/{self.processes[name].pid}/stat").read_text()
+            ticks += sum(map(int, status.rpartition(") ")[2].split()[11:13]))
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+    @property
+    def environment(self):
+        """For the verbs: their client file is the cluster's, not that of who runs this."""
+        return {**os.environ, "XDG_CONFIG_HOME": str(self.home)}
+
+    def run(self, tool, *arguments, patience=600, given=""):
         """Runs a verb of martlet; returns its status and all that it printed."""
         done = subprocess.run(
             [self.binaries / f"martlet-{tool}", *map(str, arguments)],
-            stdin=subprocess.DEVNULL,
+            input=given,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
+            env=self.environment,
             timeout=patience,
         )
         return done.returncode, done.stdout
+
+    def must(self, tool, *arguments, given=""):
+        """Runs a verb of martlet that has to succeed; returns all that it printed."""
+        status, output = self.run(tool, *arguments, given=given)
+        if status:
+            raise Failure(f"martlet {tool} {' '.join(map(str, arguments))}: {output}")
+        return output
 
     def damage(self):
         """What `martlet log verify` says is wrong with the data of all brokers; lines."""
@@ -191,7 +238,7 @@ class Cluster:
         """Creates a topic and waits until all of its copies are in step."""
         configs = {key.replace("_", "."): str(value) for key, value in configs.items()}
         new = NewTopic(topic, partitions, copies, config=configs)
-        admin = AdminClient(IMPATIENT, logger=QUIET)
+        admin = AdminClient(self.client, logger=QUIET)
         until("three brokers are known", lambda: len(admin.list_topics(timeout=10).brokers) == 3)
         try:
             admin.create_topics([new], operation_timeout=60)[topic].result()
@@ -201,13 +248,13 @@ class Cluster:
                 raise
         self.in_step(topic, partitions, copies, patience=300)
         # Whoever asks a broker that has not heard of it yet is told that there is no such topic.
-        for address in BOOTSTRAP.split(","):
-            one = AdminClient({"bootstrap.servers": address}, logger=QUIET)
+        for address in self.client["bootstrap.servers"].split(","):
+            one = AdminClient({**self.client, "bootstrap.servers": address}, logger=QUIET)
             until(f"{address} knows {topic}", lambda: topic in one.list_topics(timeout=10).topics)
 
     def in_step(self, topic, partitions, copies=3, patience=120):
         """Waits until all copies of a topic are in step; returns how long that took."""
-        admin = AdminClient(IMPATIENT, logger=QUIET)
+        admin = AdminClient(self.client, logger=QUIET)
 
         def complete():
             try:
@@ -221,11 +268,13 @@ class Cluster:
         return until(f"all copies of {topic} are in step", complete, patience)[1]
 
     def bench(self, topic, seconds, rate, *options):
-        """Starts `martlet bench` with a steady load of 1 KiB records; see `figures`."""
+        """Starts `martlet bench` with RATE records of 1 KiB a second, or None; see `figures`."""
         return subprocess.Popen(
             [self.binaries / "martlet-bench", "--topic", topic, "--json"]
             + ([] if "--mode" in options else ["--mode", "produce"])
-            + ["--duration", str(seconds), "--rate", str(rate), "--bootstrap", BOOTSTRAP, *options],
+            + ["--duration", str(seconds), *(["--rate", str(rate)] if rate else [])]
+            + [*self.options, *map(str, options)],
+            env=self.environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

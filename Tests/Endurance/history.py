@@ -54,13 +54,13 @@ class History:
 class Writer(threading.Thread):
     """Sends to all partitions of some topics at a steady rate, until it is ended."""
 
-    def __init__(self, histories, rate):
+    def __init__(self, histories, rate, client=IMPATIENT):
         super().__init__(daemon=True)
         self.histories, self.rate = histories, rate
         self.is_ended = False
         self.producer = Producer(
             {
-                **IMPATIENT,
+                **client,
                 "enable.idempotence": True,
                 "linger.ms": 2,
                 "message.timeout.ms": 300_000,
@@ -127,10 +127,10 @@ class Writer(threading.Thread):
             raise Failure("messages were left without an answer")
 
 
-def read(topic, partition, patience=120):
+def read(topic, partition, patience=120, settings=IMPATIENT):
     """Everything that a partition serves: its first offset, and (offset, key, value) of each."""
     client = Consumer(
-        {**IMPATIENT, "group.id": "reader", "enable.auto.commit": False, "check.crcs": True,
+        {**settings, "group.id": "reader", "enable.auto.commit": False, "check.crcs": True,
          "enable.partition.eof": True, "fetch.wait.max.ms": 50},
         logger=QUIET,
     )  # fmt: skip
@@ -155,7 +155,7 @@ def read(topic, partition, patience=120):
         client.close()
 
 
-def contradictions(history):
+def contradictions(history, client=IMPATIENT):
     """What is served of a topic and contradicts what its writer was told; sentences.
 
     The writer may go on: what it is told during the reading is not compared.
@@ -163,7 +163,7 @@ def contradictions(history):
     found = [f"given up: {reason}" for reason in history.given_up[:3]]
     for partition in range(history.partitions):
         told = history.acknowledged[partition][:]
-        first, messages = read(history.topic, partition)
+        first, messages = read(history.topic, partition, settings=client)
         judge = judge_table if history.keys else judge_log
         name = f"{history.topic}-{partition}"
         sent = history.sent[partition]

@@ -3,7 +3,6 @@
 import os
 import pathlib
 import re
-import signal
 import subprocess
 import time
 
@@ -17,7 +16,7 @@ def forget_new_settings(cluster, former):
     """Takes away the settings that the former release does not know: an upgrade begins with its."""
     for name in (*BROKERS, "controller1"):
         program = "controllerd" if name.startswith("controller") else "brokerd"
-        settings = cluster.home / f"{name}.yaml"
+        settings = cluster.settings(name)
         checked = subprocess.run(
             [former / program, "--config", settings, "--check-config"],
             capture_output=True,
@@ -46,10 +45,7 @@ def upgrade(binaries, home, promise, rate):
         cluster.binaries = binaries
         gaps = []
         for name in (*BROKERS, "controller1"):
-            process = cluster.processes.pop(name)
-            process.send_signal(signal.SIGTERM)
-            process.wait(120)
-            cluster.start(name)
+            cluster.restart(name)
             cluster.in_step("orders", 3)
             gaps.append(writer.until_written())
             # Both releases have to copy from each other for a while.
