@@ -2,6 +2,7 @@
 
 import contextlib
 import ctypes
+import itertools
 import os
 import pathlib
 import re
@@ -110,11 +111,12 @@ class Scene:
         )
         self.heard, self.tries = b"", 0
 
-    def counts(self):
+    def counts(self, since=(0, 0)):
         """Elections, and brokers that the controller has missed."""
         texts = [self.cluster.get(name, "/metrics", 30) for name in HTTP]
         found = re.findall(r"^martlet_raft_elections_total(?:{.*})? (\S+)$", "".join(texts), re.M)
-        return int(sum(map(float, found))), self.cluster.lines("controller1").count(" is offline")
+        missed = self.cluster.lines("controller1").count(" is offline")
+        return int(sum(map(float, found))) - since[0], missed - since[1]
 
 
 def overheard(scene):
@@ -242,24 +244,26 @@ def half_handshakes(scene, promise, seconds, rate):
     )
 
 
-def flood(scene, promise, name, ports, seconds, rate):
-    """One process starts handshakes at some ports as fast as it can."""
+def flood(scene, promise, kind, name, ports, seconds, rate):
+    """One process starts handshakes at some ports as fast as it can; see flood.py."""
     script = pathlib.Path(__file__).with_name("flood.py")
     # It begins before the innocent client does, and ends after it.
-    length = seconds + 2
+    length, before = seconds + 2, scene.counts()
     with scene.outside.entered():
         process = subprocess.Popen(
-            [sys.executable, "-B", script, TARGET, str(length), *map(str, ports)],
+            [sys.executable, "-B", script, kind, TARGET, str(length), *map(str, ports)],
             stdout=subprocess.PIPE,
         )
     with process:
         time.sleep(1)
         words, is_served = innocent(scene, seconds, rate)
         started, answered = (int(count) / length for count in process.stdout.read().split())
+    elections, missed = scene.counts(since=before)
     promise(
-        f"a flood of handshakes at {name} keeps nobody out",
-        f"{started:.0f} connections a second, of which {answered:.0f} are answered; {words}",
-        is_served and answered > 0,
+        f"a {kind} flood at {name} keeps nobody out",
+        f"{started:.0f} connections a second, {answered:.0f} answered; {words};"
+        f" {elections} elections, {missed} brokers offline",
+        is_served and not elections and not missed and (kind == "hasty" or answered > 0),
     )
 
 
@@ -274,10 +278,10 @@ def disturb(scene, promise, seconds, rate):
     half_handshakes(scene, promise, seconds, rate)
     targets = {f"a broker's port for {kind}": [ports["broker1"]] for kind, ports in PORTS.items()}
     targets |= {"the controller's port for peers": [PEER["controller1"]], "all ports": ALL_PORTS}
-    for name, ports in targets.items():
-        flood(scene, promise, name, ports, seconds, rate)
+    for kind, (name, ports) in itertools.product(("patient", "hasty"), targets.items()):
+        flood(scene, promise, kind, name, ports, seconds, rate)
     writer.end()
-    elections, missed = (new - old for new, old in zip(scene.counts(), before))
+    elections, missed = scene.counts(since=before)
     wrong = contradictions(history, cluster.client)
     promise(
         "during all that there is no election, no broker counts as offline, and nothing is lost",
@@ -287,15 +291,16 @@ def disturb(scene, promise, seconds, rate):
     )
 
 
-def attacker(binaries, home, promise, seconds, rate):
+def attacker(binaries, home, promise, seconds, rate, pooled):
     """Replays, downgrades, half handshakes, and floods of SECONDS each, beside an innocent client
-    with RATE records a second."""
+    with RATE records a second; with POOLED 1, daemons keep their connections to each other."""
     # The half handshakes need thousands of files, here and in the daemons.
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     inside, outside = networks()
     # Leaders that go back to their brokers would look like elections.
     settings = {"peer_allow_list": "[]", "auto_leader_rebalance": "false"}
+    settings["peer_connections"] = "pooled" if pooled else "single"
     with inside.entered(), Cluster(binaries, home, **settings) as cluster:
         certificates = make_secure(cluster)
         cluster.change(r'^(    address: ")127\.0\.0\.1', r"\g<1>0.0.0.0", *BROKERS)
