@@ -212,25 +212,29 @@ let modules: [Target] = [
             nioPosix, logging,
         ]
     ),
-]
 
-let tools: [Target] = [
-    tool(
-        "brokerd",
+    // Floor 7: each daemon, put together.
+    module(
+        "BrokerAssembly",
         [
             "BrokerServer", "Console", "Daemon", "DaemonAssembly", "Disk", "InterBroker",
             "InterBrokerProtocol", "Metadata", "Model", "RaftHost", "RaftLog", "RaftTransport",
             "Settings", "Systemd", nioCore, lifecycle,
         ]
     ),
-    tool(
-        "controllerd",
+    module(
+        "ControllerAssembly",
         [
             "Controller", "Console", "Daemon", "DaemonAssembly", "InterBroker",
             "InterBrokerProtocol", "Metadata", "Model", "Raft", "RaftHost", "RaftLog",
             "RaftTransport", "Settings", nioCore, lifecycle,
         ]
     ),
+]
+
+let tools: [Target] = [
+    tool("brokerd", ["BrokerAssembly", "Daemon"]),
+    tool("controllerd", ["ControllerAssembly", "Daemon"]),
     tool("kafka-codegen"),
     // Counts calls for heap memory, in whatever links it.
     .target(name: "AllocationCounter", path: "Tools/AllocationCounter"),
@@ -378,6 +382,8 @@ let testTargets: [Target] = [
             logging,
         ]
     ),
+    tests("BrokerAssembly", ["BrokerServer", "Model", "Settings", nioCore]),
+    tests("ControllerAssembly", ["Console", "Controller", "Model"]),
     // Log lines that are kept.
     shared("LogCapture", [logging]),
     captures,

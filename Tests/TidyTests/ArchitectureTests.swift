@@ -17,6 +17,7 @@ import Testing
         "RaftHost": 4, "RaftTransport": 4,
         "Controller": 5, "BrokerServer": 5, "Console": 5,
         "DaemonAssembly": 6,
+        "BrokerAssembly": 7, "ControllerAssembly": 7,
     ]
 
     /// Modules of the toolchain that a module may import beside its declared dependencies.
@@ -203,6 +204,14 @@ import Testing
             #expect(isBounded, "\(path): JSONNesting.validate comes before JSONDecoder")
         }
         #expect(decoders > 0)
+    }
+
+    @Test func `the tool of a daemon is only its list of services`() {
+        for daemon in ["brokerd", "controllerd"] {
+            let path = "Tools/\(daemon)/Main.swift"
+            #expect(repository.files(under: "Tools/\(daemon)", suffix: ".swift") == [path])
+            #expect(repository.lines(path).count <= 50, "\(path)")
+        }
     }
 
     @Test func `only tools end the process`() {

@@ -7,10 +7,10 @@ import Testing
     let repository = Repository.here
 
     /// Where a daemon's peer listener is told what to answer: its role's table, and the row of Raft
-    /// streams that its tool adds.
+    /// streams that its assembly adds.
     static let peerTables: [String: [String]] = [
-        "brokerd": ["Modules/BrokerServer", "Tools/brokerd"],
-        "controllerd": ["Modules/Controller", "Tools/controllerd"],
+        "brokerd": ["Modules/BrokerServer", "Modules/BrokerAssembly"],
+        "controllerd": ["Modules/Controller", "Modules/ControllerAssembly"],
     ]
 
     /// A file's code as one text: comments gone, strings emptied, spaces squeezed.

@@ -1,12 +1,30 @@
+import BrokerAssembly
 import Daemon
 import Glibc
 
 /// brokerd: serves Kafka clients from partitions that are Raft groups.
 @main
 enum Main {
+    /// What runs: started from top to bottom, stopped from bottom to top.
+    static func services(of broker: BrokerDaemon) -> [DaemonService] {
+        [
+            broker.console,
+            DaemonService("log recovery", start: broker.recover, stop: broker.closeLog),
+            broker.peerListener,
+            DaemonService(
+                "controllers",
+                start: {},
+                run: broker.followControllers,
+                stop: broker.leave
+            ),
+            DaemonService("client listener", start: broker.serveClients, stop: broker.stopServing),
+        ]
+    }
+
     static func main() async {
         let status = await DaemonMain.run("brokerd") { start in
-            await BrokerDaemon(start).run()
+            let broker = BrokerDaemon(start)
+            return await broker.run(services(of: broker))
         }
         exit(status.rawValue)
     }

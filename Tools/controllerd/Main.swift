@@ -1,12 +1,29 @@
+import ControllerAssembly
 import Daemon
 import Glibc
 
 /// controllerd: keeps the cluster's metadata and gives the brokers their orders.
 @main
 enum Main {
+    /// What runs: started from top to bottom, stopped from bottom to top.
+    static func services(of controller: ControllerDaemon) -> [DaemonService] {
+        [
+            controller.console,
+            DaemonService("log recovery", start: controller.recover, stop: controller.closeLog),
+            controller.peerListener,
+            DaemonService(
+                "cluster",
+                start: controller.joinCluster,
+                stop: controller.moveLeadershipAway
+            ),
+            DaemonService("controller", start: controller.markServing, run: controller.work),
+        ]
+    }
+
     static func main() async {
         let status = await DaemonMain.run("controllerd") { start in
-            await ControllerDaemon(start).run()
+            let controller = ControllerDaemon(start)
+            return await controller.run(services(of: controller))
         }
         exit(status.rawValue)
     }

@@ -39,7 +39,7 @@ final class ControllerStatus: Sendable {
         set { state.withLock { $0.isWaiting = newValue } }
     }
 
-    /// Whether it was a member and is none any more.
+    /// Whether it has been removed from the controllers.
     var isRemoved: Bool {
         get { state.withLock { $0.isRemoved } }
         set { state.withLock { $0.isRemoved = newValue } }
@@ -90,7 +90,7 @@ final class ControllerStatus: Sendable {
     /// anything is.
     var line: String {
         var health = health
-        let line = standing(health)
+        let line = role(health)
         // The line says already whether this controller is a member, and who leads.
         health.isMember = true
         health.controllers = .led
@@ -98,7 +98,7 @@ final class ControllerStatus: Sendable {
     }
 
     /// What this controller is among the others, and the size of the cluster.
-    private func standing(_ health: ClusterHealth) -> String {
+    private func role(_ health: ClusterHealth) -> String {
         if isWaiting { return "waiting to be added: see martlet cluster add-controller" }
         if isRemoved { return "no member of the controllers any more: it may be stopped" }
         let leadership = store.leadership

@@ -1,5 +1,5 @@
 import Controller
-import Daemon
+public import Daemon
 import DaemonAssembly
 import InterBroker
 import InterBrokerProtocol
@@ -9,11 +9,14 @@ import Raft
 import RaftHost
 import RaftLog
 import RaftTransport
-import Settings
+public import Settings
 import Synchronization
 
-/// What runs in controllerd: the list in which the services are started and stopped.
-final class ControllerDaemon: Sendable {
+/// The parts of controllerd, and the steps that start and stop them.
+///
+/// `Tools/controllerd` lists the steps in their order.
+/// - Thread: any.
+public final class ControllerDaemon: Sendable {
     let common: CommonParts<ControllerSettings>
     let store = MetadataStore()
     let clock = SystemControllerClock()
@@ -33,7 +36,8 @@ final class ControllerDaemon: Sendable {
         let isRecovered: Bool
     }
 
-    init(_ start: DaemonStart<ControllerSettings>) {
+    /// Starts the threads; nothing is read or bound yet.
+    public init(_ start: DaemonStart<ControllerSettings>) {
         common = CommonParts(
             start,
             role: .controller,
@@ -45,23 +49,22 @@ final class ControllerDaemon: Sendable {
     }
 
     /// Starts the services from top to bottom, and stops them from bottom to top.
-    func run() async -> ExitStatus {
-        await common.run(
-            [
-                common.console { self.status.healthReport },
-                DaemonService("log recovery", start: recover, stop: closeLog),
-                common.peerListener(peerRequests),
-                DaemonService("cluster", start: joinCluster, stop: moveLeadershipAway),
-                DaemonService("controller", start: { self.status.isServing = true }, run: work),
-            ],
-            status: { self.status.line },
-            stopObstacle: stopObstacle
-        )
+    public func run(_ services: [DaemonService]) async -> ExitStatus {
+        await common.run(services, status: { self.status.line }, stopObstacle: stopObstacle)
     }
+
+    // MARK: Health
+
+    /// The service that answers `/health` and `/metrics`.
+    public var console: DaemonService { common.console { self.status.healthReport } }
+
+    /// Lets `/health` say that all services have started.
+    public func markServing() { status.isServing = true }
 
     // MARK: Log recovery
 
-    private func recover() async throws {
+    /// Opens the data directory and starts the Raft group of the metadata, if it is there.
+    public func recover() async throws {
         try common.makeDataDirectory()
         let loop = common.group.next()
         let parts = try await loop.submit { [self] in try open(loop) }.get()
@@ -70,7 +73,7 @@ final class ControllerDaemon: Sendable {
 
     /// Opens the log and builds everything that lives on the event loop.
     private func open(_ loop: any EventLoop) throws -> Parts {
-        // How many controllers there are stands in the log that is lost then.
+        // Without the log nobody knows how many controllers there are, so both remedies are named.
         let remedy = """
             ; if there are other controllers, \(replacement); if this was the only one, \(recovery)
             """
@@ -163,15 +166,20 @@ final class ControllerDaemon: Sendable {
         common.startTicking(manager)
     }
 
-    private func closeLog() async { await recovered.parts?.raft.close() }
+    /// Stops the Raft group and closes the data directory.
+    public func closeLog() async { await recovered.parts?.raft.close() }
 
-    private func moveLeadershipAway() async {
+    /// Lets another controller lead; waits a short while for it.
+    public func moveLeadershipAway() async {
         await recovered.parts?.raft.moveLeadersAway(within: .seconds(2))
     }
 
     // MARK: Peers
 
-    /// What other daemons may ask, and what is asked of them beforehand.
+    /// The service that answers brokers and other controllers.
+    public var peerListener: DaemonService { common.peerListener(peerRequests) }
+
+    /// The requests that other daemons may send, and the checks that they must pass first.
     private func peerRequests(_ access: PeerAccess) async throws -> PeerRequests {
         let parts = try recovered.get()
         let streams = try await parts.raft.streams()

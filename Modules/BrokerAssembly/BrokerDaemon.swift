@@ -1,6 +1,6 @@
 import BrokerServer
 import Console
-import Daemon
+public import Daemon
 import DaemonAssembly
 import InterBroker
 import InterBrokerProtocol
@@ -10,12 +10,15 @@ import NIOCore
 import RaftLog
 import RaftTransport
 import ServiceLifecycle
-import Settings
+public import Settings
 import Synchronization
 import Systemd
 
-/// What runs in brokerd: the list in which the services are started and stopped.
-final class BrokerDaemon: Sendable {
+/// The parts of brokerd, and the steps that start and stop them.
+///
+/// `Tools/brokerd` lists the steps in their order.
+/// - Thread: any.
+public final class BrokerDaemon: Sendable {
     let common: CommonParts<BrokerSettings>
     let recovered = Recovered<Parts>()
     private let clients = Mutex<[any Channel]>([])
@@ -41,14 +44,15 @@ final class BrokerDaemon: Sendable {
         let orders: OrderGate
     }
 
-    /// What is told about this broker.
+    /// The state that `systemctl status` and `/health` show.
     private struct Status {
         var line = "starting"
         var health = ClusterHealth()
         var isServing = false
     }
 
-    init(_ start: DaemonStart<BrokerSettings>) {
+    /// Starts the threads; nothing is read or bound yet.
+    public init(_ start: DaemonStart<BrokerSettings>) {
         common = CommonParts(
             start,
             role: .broker,
@@ -59,15 +63,9 @@ final class BrokerDaemon: Sendable {
     }
 
     /// Starts the services from top to bottom, and stops them from bottom to top.
-    func run() async -> ExitStatus {
+    public func run(_ services: [DaemonService]) async -> ExitStatus {
         await common.run(
-            [
-                common.console { self.healthReport },
-                DaemonService("log recovery", start: recover, stop: closeLog),
-                common.peerListener(peerRequests),
-                DaemonService("controllers", start: {}, run: followControllers, stop: leave),
-                DaemonService("client listener", start: serveClients, stop: stopServing),
-            ],
+            services,
             status: { self.status.withLock { $0.line } },
             stopObstacle: stopObstacle,
             takeTokenKeys: takeTokenKeys
@@ -75,6 +73,9 @@ final class BrokerDaemon: Sendable {
     }
 
     // MARK: Health
+
+    /// The service that answers `/health` and `/metrics`.
+    public var console: DaemonService { common.console { self.healthReport } }
 
     private var healthReport: HealthReport {
         let status = status.withLock { $0 }
@@ -93,7 +94,8 @@ final class BrokerDaemon: Sendable {
 
     // MARK: Log recovery
 
-    private func recover() async throws {
+    /// Opens the data directories and starts all Raft groups in them.
+    public func recover() async throws {
         try common.makeDataDirectory()
         let state: BrokerStateFile
         do {
@@ -135,10 +137,11 @@ final class BrokerDaemon: Sendable {
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }
 
-    private func closeLog() async {
+    /// Stops the Raft groups and closes the data directories.
+    public func closeLog() async {
         guard let parts = recovered.parts else { return }
-        // The process must not end before this is stored, and the start may have stored since that
-        // none has failed.
+        // Failures must be stored before the process ends. They are stored again here, because the
+        // start may have overwritten them.
         for path in failedDirectories.withLock({ $0 }) { try? await parts.state.failed(path) }
         await parts.broker.storeMetadata()
         await parts.raft.close()
@@ -146,7 +149,10 @@ final class BrokerDaemon: Sendable {
 
     // MARK: Listeners
 
-    /// What other daemons may ask, and what is asked of them beforehand.
+    /// The service that answers other brokers and the controllers.
+    public var peerListener: DaemonService { common.peerListener(peerRequests) }
+
+    /// The requests that other daemons may send, and the checks that they must pass first.
     private func peerRequests(_ access: PeerAccess) async throws -> PeerRequests {
         let parts = try recovered.get()
         let streams = try await parts.raft.streams()
@@ -168,7 +174,8 @@ final class BrokerDaemon: Sendable {
         return PeerRequests(table + [RequestConfig(raftStream: streams)], checks: checks)
     }
 
-    private func serveClients() async throws {
+    /// Opens the listeners for Kafka clients.
+    public func serveClients() async throws {
         let parts = try recovered.get()
         try await waitForAdmission(parts.link)
         try await parts.broker.all { $0.startTicking() }
@@ -179,10 +186,11 @@ final class BrokerDaemon: Sendable {
         status.withLock { $0.isServing = true }
     }
 
-    /// Takes a listener for clients in, to be closed when the broker stops.
+    /// Remembers a listener for clients, to close it when the broker stops.
     func opened(_ listener: any Channel) { clients.withLock { $0.append(listener) } }
 
-    private func stopServing() async {
+    /// Hands the leaderships over, and closes the listeners for Kafka clients.
+    public func stopServing() async {
         status.withLock { $0.isServing = false }
         await moveLeadersAway()
         for listener in clients.withLock({ $0 }) { try? await listener.close().get() }

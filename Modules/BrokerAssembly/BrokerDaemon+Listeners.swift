@@ -37,7 +37,7 @@ extension BrokerDaemon {
         }
     }
 
-    /// Reads the keys again that tokens are checked with; says whether they are others.
+    /// Reloads the keys that tokens are checked with; returns whether they have changed.
     func takeTokenKeys() async throws -> Bool {
         guard let broker = recovered.parts?.broker, let rules = try settings.readTokenRules() else {
             return false
@@ -45,8 +45,8 @@ extension BrokerDaemon {
         return try await broker.believe(rules)
     }
 
-    /// What clients of all brokers are told of this one's listeners; nil if there is only the usual
-    /// one, which older releases know, too.
+    /// The advertised addresses of this broker's listeners; nil if it has only the default
+    /// listener, as all brokers of older releases do.
     var listenerAddresses: [ListenerAddress]? {
         guard !settings.clientListeners.isEmpty else { return nil }
         return settings.allClientListeners.map { listener in

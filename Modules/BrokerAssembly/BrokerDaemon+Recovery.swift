@@ -133,7 +133,7 @@ extension BrokerDaemon {
 
     /// The way to the other brokers, which end transactions and answer for them.
     ///
-    /// They answer within two seconds; whoever does not is asked again, perhaps for another leader.
+    /// They answer within two seconds. After a timeout the call is repeated.
     private func brokerLink(_ state: BrokerStateFile, on loop: any EventLoop) -> BrokerLink {
         var options = common.callOptions(deadline: min(settings.peers.deadline, .seconds(5)))
         options.connectTimeout = min(options.connectTimeout, .seconds(2))

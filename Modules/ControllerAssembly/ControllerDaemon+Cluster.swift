@@ -12,12 +12,13 @@ import RaftTransport
 import ServiceLifecycle
 import Settings
 
-// As what this controller belongs to a cluster: a founder, one that was added, or one that is gone.
+// Membership: how this controller founds a cluster, joins one, or leaves it.
 extension ControllerDaemon {
     /// Bootstraps or joins a cluster unless this directory belongs to one already.
     ///
-    /// A controller that only a command can help is ready nevertheless: ``work()`` goes on asking.
-    func joinCluster() async throws {
+    /// A controller that waits to be added by an operator still becomes ready; ``work()`` keeps
+    /// asking.
+    public func joinCluster() async throws {
         guard try !recovered.get().isRecovered else { return }
         try await begin(try await bootstrap(waitsForPlace: false))
     }
@@ -88,7 +89,7 @@ extension ControllerDaemon {
         }
         try await started.get()
         store.setNode(node)
-        // Said to others only now: what they join must be on this controller's disk.
+        // Others may learn the cluster's id only now that it is on this controller's disk.
         store.setClusterID(cluster)
         status.isWaiting = false
     }
@@ -110,7 +111,8 @@ extension ControllerDaemon {
         manager.campaign(.metadata)
     }
 
-    func work() async throws {
+    /// Does the controller's work until the daemon stops.
+    public func work() async throws {
         let parts = try recovered.get()
         try await cancelWhenGracefulShutdown { [self] in
             do {

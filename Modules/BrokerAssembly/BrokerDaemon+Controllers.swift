@@ -11,14 +11,13 @@ import RaftLog
 import ServiceLifecycle
 import Settings
 
-// The way to the controllers: by what they know this broker, and by what it knows the others.
 /// What was found of the groups in a data directory at the start, as far as the controllers have to
 /// know.
 struct RecoveredGroups: Sendable {
     private(set) var count = 0
-    /// Whether any of them lacks something.
+    /// Whether any of them may have lost entries.
     private(set) var hasSuspect = false
-    /// Whether all of them do that can.
+    /// Whether all of them may have lost entries, not counting groups with a single voter.
     private(set) var areAllSuspect = true
     /// The broker whose replicas they are; nil without any.
     private(set) var owner: BrokerID?
@@ -47,10 +46,11 @@ struct RecoveredGroups: Sendable {
     }
 }
 
+// The connection to the controllers: registration, heartbeats and their orders.
 extension BrokerDaemon {
     /// How long the controllers may take to say whether this broker belongs to the cluster.
     ///
-    /// A broker whose predecessor has just been killed is answered once that one counts as silent.
+    /// After a kill and a quick restart, the answer comes only when the old process has timed out.
     private static let admissionMax = Duration.seconds(5)
 
     func controllerLink(
@@ -93,12 +93,12 @@ extension BrokerDaemon {
         }
         configuration.rejected = { [common] in common.control.fail(.config, reason: $0) }
         configuration.removed = { [self] reason in
-            // Nothing is wrong with one that has served until now.
+            // A broker that is removed while it serves was decommissioned: that is no failure.
             guard isServing else { return common.control.fail(.config, reason: reason) }
             common.control.stop(reason: reason)
         }
         var options = common.callOptions()
-        // A machine that is gone says nothing; while it is waited for, nobody hears of this one.
+        // No heartbeats go out while a call waits for a dead machine, so the wait must be short.
         options.connectTimeout = min(options.connectTimeout, configuration.patience)
         return ControllerLink(
             configuration,
@@ -111,7 +111,8 @@ extension BrokerDaemon {
         }
     }
 
-    func followControllers() async {
+    /// Registers with the controllers and sends heartbeats, until the daemon stops.
+    public func followControllers() async {
         guard let parts = try? recovered.get() else { return }
         await cancelWhenGracefulShutdown { [self] in
             async let disks: Void = followFailedDirectories(parts.broker)
@@ -120,7 +121,7 @@ extension BrokerDaemon {
         }
     }
 
-    /// Waits a short while for the controllers' word on whether this broker belongs to the cluster.
+    /// Waits a short while for the controllers to say whether this broker belongs to the cluster.
     ///
     /// So no daemon calls itself ready under another broker's number. Without controllers a broker
     /// serves what it has.
@@ -134,8 +135,8 @@ extension BrokerDaemon {
         }
     }
 
-    /// Lets the orders of controllers through that this broker has called; its key is new at each
-    /// start.
+    /// Accepts only orders that carry this broker's key. The controllers get the key when the
+    /// broker calls them; it is new at each start.
     func orderGate(_ state: BrokerStateFile) -> OrderGate {
         var random = SystemRandomNumberGenerator()
         return OrderGate(
@@ -159,7 +160,7 @@ extension BrokerDaemon {
 
     // MARK: Older copies of a data directory
 
-    /// How far a data directory has come: by that the controllers know an older copy.
+    /// How much was written to a data directory: the controllers detect older copies by it.
     ///
     /// - Parameter groups: all of them, as they were found.
     private static func logAge(

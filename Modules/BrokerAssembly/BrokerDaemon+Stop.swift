@@ -4,15 +4,15 @@ import DaemonAssembly
 import InterBrokerProtocol
 import NIOCore
 
-// What a stop waits for, and what it does for those who stay.
+// An orderly stop: what it waits for, and how the other daemons learn of it.
 extension BrokerDaemon {
-    /// How long clients are still answered when the leaders have moved: they learn here, and not
-    /// from a connection that breaks, where to go on.
-    private static let farewell = Duration.milliseconds(500)
+    /// How long clients are still answered after the leaders have moved, so that they learn of the
+    /// new leaders before their connections close.
+    private static let redirectTime = Duration.milliseconds(500)
 
     /// Which partitions would lose their quorum with this broker.
     ///
-    /// It knows best who is away; only the controllers know who else is about to go.
+    /// The broker knows which replicas are offline; the controllers know who else wants to stop.
     func stopObstacle() async -> String? {
         guard let parts = recovered.parts else { return nil }
         let obstacle = await parts.broker.stopObstacle
@@ -29,11 +29,11 @@ extension BrokerDaemon {
             await !broker.isElecting
         }
         guard hasMoved else { return }
-        if await broker.hasClients { try? await Task.sleep(for: Self.farewell) }
+        if await broker.hasClients { try? await Task.sleep(for: Self.redirectTime) }
     }
 
-    /// Says goodbye, so that no controller has to miss this broker first.
-    func leave() async {
+    /// Tells the controllers that this broker stops, so that they need not wait for a timeout.
+    public func leave() async {
         guard let parts = recovered.parts else { return }
         await parts.link.leave(within: .seconds(2))
     }

@@ -8,7 +8,7 @@ import Synchronization
 // A data directory that has failed is left out once. If partitions have no other copy, the broker
 // takes it back by itself when its disk works again: a restart is the only way in.
 extension BrokerDaemon {
-    /// So seldom a disk that fails again and again can end the broker; 10 min.
+    /// The time between two checks, so that a bad disk cannot restart the broker often; 10 min.
     private static let returnInterval = Duration.seconds(600)
 
     /// Waits for failed data directories that partitions need, and ends the daemon when one works.
@@ -28,7 +28,7 @@ extension BrokerDaemon {
         }
     }
 
-    /// Looks at a disk on a thread of its own, which a dead one may hold for ever.
+    /// Checks a disk on a thread of its own, because a dead disk may block it for ever.
     private static func works(_ directory: KnownDirectory) async -> Bool {
         let executor = ThreadExecutor(name: "failed disk")
         let (answers, end) = AsyncStream<Bool>.makeStream()

@@ -3,7 +3,7 @@ import Raft
 import RaftHost
 import Settings
 
-// What helps a controller whose data are damaged: nobody replaces one by himself.
+// Advice for the operator of a controller whose data are damaged: it is not replaced automatically.
 extension ControllerDaemon {
     /// For one of several controllers.
     var replacement: String {
@@ -23,7 +23,7 @@ extension ControllerDaemon {
 
     /// Why this controller ends, if its copy of the metadata is not to be trusted.
     ///
-    /// A silent one would look like one that works.
+    /// If it only stopped voting, the operator would not notice.
     func damage(_ manager: RaftManager) -> String? {
         guard let replica = manager.replica(.metadata), replica.isSuspect else { return nil }
         let remedy = replica.configuration.voters.count > 1 ? replacement : recovery

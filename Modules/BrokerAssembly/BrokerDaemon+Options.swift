@@ -1,0 +1,75 @@
+import BrokerServer
+import Daemon
+import Model
+import NIOCore
+import Settings
+
+extension BrokerDaemon {
+    /// The options from the settings, completed by what this start has found.
+    func brokerOptions(_ directories: BrokerDirectories) -> BrokerOptions {
+        var options = settings.brokerOptions
+        options.lastTerm = AcceptedCopies.lastTerm(
+            before: directories.all.map(\.acceptance).max() ?? 0
+        )
+        options.missingDirectories = directories.missing.map(\.path)
+        options.limits.descriptorLimit = ProcessLimits.openFilesMax()
+        return options
+    }
+}
+
+extension BrokerSettings {
+    /// What the broker itself takes from the settings.
+    var brokerOptions: BrokerOptions {
+        var options = BrokerOptions(
+            brokerID: brokerID,
+            advertisedClient: advertised.client
+        )
+        options.listener = listeners.client
+        options.moreListeners = clientListeners.map {
+            ListenerDescription(name: $0.name, address: $0.address, advertised: $0.advertised)
+        }
+        options.dataDirectories = dataDirectories
+        options.rack = rack
+        options.autoCreateTopics = autoCreateTopics
+        options.autoCreateTopicsPerSecond = autoCreateTopicsPerSecond
+        options.defaultPartitions = Int32(clamping: defaultPartitions)
+        options.defaultReplicationFactor = defaultReplicationFactor.map {
+            Int16(clamping: $0)
+        }
+        options.offsetsTopicPartitions = Int32(clamping: offsetsTopicPartitions)
+        options.offsetsTopicReplicationFactor = offsetsTopicReplicationFactor.map {
+            Int16(clamping: $0)
+        }
+        options.consumerGroups.initialRebalanceDelay = TimeAmount(groups.initialRebalanceDelay)
+        options.consumerGroups.sessionTimeoutMin = TimeAmount(groups.sessionTimeoutMin)
+        options.consumerGroups.sessionTimeoutMax = TimeAmount(groups.sessionTimeoutMax)
+        options.consumerGroups.membersMax = groups.membersMax
+        options.consumerGroups.offsetsRetention = TimeAmount(groups.offsetsRetention)
+        options.transactionTopicPartitions = Int32(clamping: transactions.topicPartitions)
+        options.transactionTopicReplicationFactor = transactions.topicReplicas.map {
+            Int16(clamping: $0)
+        }
+        options.transactions.timeoutMax = TimeAmount(transactions.timeoutMax)
+        options.transactions.idExpiration = TimeAmount(transactions.idExpiration)
+        options.superUsers = access.isEnforced ? access.superUsers : nil
+        options.loginLifetime = TimeAmount(loginLifetime)
+        options.autoLeaderRebalance = autoLeaderRebalance
+        options.messageBytesMax = messageBytesMax
+        options.scrubPeriod = TimeAmount(scrubPeriod)
+        options.checksRecords = recordValidation == .full
+        options.compactionMemoryBytes = compactionMemoryBytes
+        options.limits.memoryMax = clientMemoryMax
+        return options
+    }
+
+    /// The event loops that partitions belong to: as set, or one for each core but one.
+    var shardMap: ShardMap {
+        ShardMap(count: shards ?? min(max(1, System.coreCount - 1), ShardMap.countMax))
+    }
+
+    /// The memory for requests and answers of clients: as set, or as the unit allows.
+    private var clientMemoryMax: Int {
+        let usual = ProcessLimits.memoryMax().map { $0 / 4 } ?? 256 << 20
+        return clientMemoryBytes ?? max(usual, 64 << 20, 4 * messageBytesMax)
+    }
+}

@@ -1,0 +1,41 @@
+import BrokerServer
+import Model
+import NIOCore
+import Settings
+import Testing
+
+@testable import BrokerAssembly
+
+@Suite struct BrokerOptionsTests {
+    private func settings(_ lines: String = "") throws -> BrokerSettings {
+        try BrokerSettings.parse("broker_id: 0\ncontrollers: [\"1@127.0.0.1:9190\"]\n" + lines)
+    }
+
+    @Test func `consumer groups have Kafka's times unless the settings name others`() throws {
+        let usual = try settings().brokerOptions.consumerGroups
+        #expect(usual.initialRebalanceDelay == .seconds(3))
+        #expect(usual.sessionTimeoutMin == .seconds(6))
+        #expect(usual.sessionTimeoutMax == .minutes(30))
+        let lines = """
+            group_initial_rebalance_delay_ms: 0
+            group_min_session_timeout_ms: 1000
+            group_max_session_timeout_ms: 2000
+            """
+        let changed = try settings(lines).brokerOptions.consumerGroups
+        #expect(changed.initialRebalanceDelay == .zero)
+        #expect(changed.sessionTimeoutMin == .seconds(1))
+        #expect(changed.sessionTimeoutMax == .seconds(2))
+    }
+
+    @Test func `number, rack and disks reach the broker`() throws {
+        let options = try settings("rack: east\ndata_directories: [/a, /b]\n").brokerOptions
+        #expect(options.brokerID == 0)
+        #expect(options.rack == "east")
+        #expect(options.dataDirectories == ["/a", "/b"])
+    }
+
+    @Test func `a broker has as many shards as are set, else one for each core but one`() throws {
+        #expect(try settings("shards: 3\n").shardMap.count == 3)
+        #expect((1...max(1, System.coreCount - 1)).contains(try settings().shardMap.count))
+    }
+}

@@ -1,0 +1,40 @@
+import Console
+import Model
+import Testing
+
+@testable import Controller
+@testable import ControllerAssembly
+
+@Suite struct ControllerStatusTests {
+    private let store = MetadataStore()
+
+    private func lead(_ leader: ControllerID, isConfirmed: Bool) {
+        store.setLeadership(
+            ControllerLeadership(leader: leader, epoch: 3, isConfirmed: isConfirmed)
+        )
+    }
+
+    @Test func `the status line says who leads`() {
+        let status = ControllerStatus(1, store)
+        #expect(status.line == "no leader of the controllers yet")
+        lead(2, isConfirmed: false)
+        #expect(status.line == "following controller 2, the leader: 0 brokers online, 0 topics")
+        lead(1, isConfirmed: false)
+        #expect(status.line == "becoming the leader: 0 brokers online, 0 topics")
+        lead(1, isConfirmed: true)
+        #expect(status.line == "leader in epoch 3: 0 brokers online, 0 topics")
+    }
+
+    @Test func `a controller is healthy when it has started, is a member and knows a leader`() {
+        let status = ControllerStatus(1, store)
+        lead(2, isConfirmed: false)
+        #expect(!status.healthReport.isHealthy)
+        status.isServing = true
+        #expect(status.healthReport.isHealthy)
+        status.isRemoved = true
+        #expect(!status.healthReport.isHealthy)
+        status.isRemoved = false
+        store.setLeadership(.unknown)
+        #expect(!status.healthReport.isHealthy)
+    }
+}
