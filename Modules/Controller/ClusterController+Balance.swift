@@ -13,8 +13,8 @@ extension ClusterController {
     /// Whoever gets a plan carries it out by reassignments, a few at a time. A broker that is
     /// decommissioned is emptied by `emptyLeavingBrokers`.
     func balanceCluster(
-        _ request: BalanceClusterRequest
-    ) async throws(Refusal) -> BalanceClusterResponse {
+        _ request: ControllerBalanceClusterRequest
+    ) async throws(Refusal) -> ControllerBalanceClusterResponse {
         _ = try requireLeaderState()
         let id = request.brokerID
         do throws(RequestFailure) {
@@ -29,7 +29,10 @@ extension ClusterController {
             case .recommission: try await commitForTopic(.recommissionBroker(try known(id)))
             }
         } catch {
-            return BalanceClusterResponse(errorCode: error.code.rawValue, message: error.message)
+            return ControllerBalanceClusterResponse(
+                errorCode: error.code.rawValue,
+                message: error.message
+            )
         }
         return await Self.plan(request, store.metadata, configuration.partitionsPerBrokerMax)
     }
@@ -45,10 +48,10 @@ extension ClusterController {
 
     /// Makes a plan outside of the actor, since a large cluster takes a while.
     private nonisolated static func plan(
-        _ request: BalanceClusterRequest,
+        _ request: ControllerBalanceClusterRequest,
         _ metadata: ClusterMetadata,
         _ replicasMax: Int
-    ) async -> BalanceClusterResponse {
+    ) async -> ControllerBalanceClusterResponse {
         var leaving: BrokerID?
         if request.action == .planDecommission { leaving = request.brokerID }
         var balancer = metadata.balancer(replicasMax: replicasMax, besides: leaving)
@@ -60,7 +63,7 @@ extension ClusterController {
             case .planDecommission, .decommission, .recommission: balancer.evacuate()
             }
         let moves = plan.moves + plan.leaderChanges
-        var response = BalanceClusterResponse(
+        var response = ControllerBalanceClusterResponse(
             moves: moves.prefix(namedMax).compactMap { move in
                 guard let partition = metadata.partition(move.group), let target = move.brokers
                 else { return nil }

@@ -9,8 +9,8 @@ extension ClusterController {
 
     /// Reads a page of the changes that are still known.
     func describeChanges(
-        _ request: DescribeChangesRequest
-    ) async throws(Refusal) -> DescribeChangesResponse {
+        _ request: ControllerDescribeChangesRequest
+    ) async throws(Refusal) -> ControllerDescribeChangesResponse {
         _ = try requireLeaderState()
         let history = store.history
         let page = history.page(
@@ -18,7 +18,7 @@ extension ClusterController {
             since: request.since,
             bytesMax: Self.changesPageBytesMax
         )
-        return DescribeChangesResponse(
+        return ControllerDescribeChangesResponse(
             changes: page.changes,
             last: page.last,
             hasMore: page.hasMore,

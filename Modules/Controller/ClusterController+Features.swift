@@ -54,12 +54,12 @@ extension ClusterController {
 
     /// Raises the level for an operator, or answers why it cannot be raised.
     func updateFeatures(
-        _ request: UpdateFeaturesRequest
-    ) async throws(Refusal) -> UpdateFeaturesResponse {
+        _ request: ControllerUpdateFeaturesRequest
+    ) async throws(Refusal) -> ControllerUpdateFeaturesResponse {
         let leaderState = try requireLeaderState()
         let current = store.metadata.featureLevel
         guard request.level <= FeatureLevel.newest else {
-            return UpdateFeaturesResponse(
+            return ControllerUpdateFeaturesResponse(
                 refusal: """
                     feature level \(request.level) is not known to controller \(configuration.id), \
                     whose newest is \(FeatureLevel.newest)
@@ -67,22 +67,22 @@ extension ClusterController {
             )
         }
         guard request.level >= current else {
-            return UpdateFeaturesResponse(
+            return ControllerUpdateFeaturesResponse(
                 refusal: "the cluster is at feature level \(current), and the level never goes back"
             )
         }
-        guard request.level > current else { return UpdateFeaturesResponse() }
+        guard request.level > current else { return ControllerUpdateFeaturesResponse() }
         if let obstacle = await knownFeatures(leaderState).obstacle(to: request.level) {
-            return UpdateFeaturesResponse(refusal: obstacle)
+            return ControllerUpdateFeaturesResponse(refusal: obstacle)
         }
-        guard !request.validateOnly else { return UpdateFeaturesResponse() }
+        guard !request.validateOnly else { return ControllerUpdateFeaturesResponse() }
         do {
             _ = try await proposer.propose(.setFeatureLevel(request.level))
         } catch {
             throw refusal(of: error)
         }
         await waitForBrokers(until: clock.now + configuration.announceWaitMax)
-        return UpdateFeaturesResponse()
+        return ControllerUpdateFeaturesResponse()
     }
 
     /// Asks all controllers for their level, and uses the levels that brokers have reported.

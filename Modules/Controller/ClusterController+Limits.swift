@@ -38,8 +38,8 @@ extension ClusterController {
 
     /// Changes how much clients may ask of each broker.
     func alterClientQuotas(
-        _ request: AlterClientQuotasRequest
-    ) async throws(Refusal) -> AlterClientQuotasResponse {
+        _ request: ControllerAlterClientQuotasRequest
+    ) async throws(Refusal) -> ControllerAlterClientQuotasResponse {
         _ = try requireLeaderState()
         var results: [NamedResult] = []
         for alteration in request.quotas {
@@ -56,7 +56,7 @@ extension ClusterController {
             }
         }
         await waitForBrokers(until: clock.now + configuration.announceWaitMax)
-        return AlterClientQuotasResponse(quotas: results)
+        return ControllerAlterClientQuotasResponse(quotas: results)
     }
 
     private func validated(

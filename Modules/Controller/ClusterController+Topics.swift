@@ -7,8 +7,8 @@ import Model
 extension ClusterController {
     /// Creates topics and waits until each partition has a leader, or until the time is over.
     func createTopics(
-        _ request: CreateTopicsRequest
-    ) async throws(Refusal) -> CreateTopicsResponse {
+        _ request: ControllerCreateTopicsRequest
+    ) async throws(Refusal) -> ControllerCreateTopicsResponse {
         _ = try requireLeaderState()
         let wait = min(.milliseconds(Int(max(0, request.timeoutMs))), configuration.topicWaitMax)
         let deadline = clock.now + wait
@@ -34,9 +34,9 @@ extension ClusterController {
             }
         }
         endPlacing()
-        guard !request.validateOnly else { return CreateTopicsResponse(topics: results) }
+        guard !request.validateOnly else { return ControllerCreateTopicsResponse(topics: results) }
         await waitForLeaders(&results, until: deadline)
-        return CreateTopicsResponse(topics: results)
+        return ControllerCreateTopicsResponse(topics: results)
     }
 
     private func create(
@@ -165,8 +165,8 @@ extension ClusterController {
     ///
     /// Their data are deleted later, when each broker has answered.
     func deleteTopics(
-        _ request: DeleteTopicsRequest
-    ) async throws(Refusal) -> DeleteTopicsResponse {
+        _ request: ControllerDeleteTopicsRequest
+    ) async throws(Refusal) -> ControllerDeleteTopicsResponse {
         _ = try requireLeaderState()
         var results: [DeletedTopic] = []
         for reference in request.topics {
@@ -177,7 +177,7 @@ extension ClusterController {
             reconcile()
             await waitForBrokers(until: clock.now + configuration.announceWaitMax)
         }
-        return DeleteTopicsResponse(topics: results)
+        return ControllerDeleteTopicsResponse(topics: results)
     }
 
     private func delete(_ reference: TopicReference, force: Bool) async -> DeletedTopic {
@@ -218,8 +218,8 @@ extension ClusterController {
 
     /// Adds partitions to topics.
     func createPartitions(
-        _ request: CreatePartitionsRequest
-    ) async throws(Refusal) -> CreatePartitionsResponse {
+        _ request: ControllerCreatePartitionsRequest
+    ) async throws(Refusal) -> ControllerCreatePartitionsResponse {
         _ = try requireLeaderState()
         await beginPlacing()
         var results: [NamedResult] = []
@@ -239,7 +239,7 @@ extension ClusterController {
         }
         endPlacing()
         await waitForBrokers(until: clock.now + configuration.announceWaitMax)
-        return CreatePartitionsResponse(topics: results)
+        return ControllerCreatePartitionsResponse(topics: results)
     }
 
     private func increase(
@@ -319,8 +319,8 @@ extension ClusterController {
 
     /// Changes settings of topics, or of all brokers.
     func alterConfigs(
-        _ request: AlterConfigsRequest
-    ) async throws(Refusal) -> AlterConfigsResponse {
+        _ request: ControllerAlterConfigsRequest
+    ) async throws(Refusal) -> ControllerAlterConfigsResponse {
         _ = try requireLeaderState()
         var results: [NamedResult] = []
         for change in request.resources {
@@ -338,7 +338,7 @@ extension ClusterController {
             }
         }
         await waitForBrokers(until: clock.now + configuration.announceWaitMax)
-        return AlterConfigsResponse(resources: results)
+        return ControllerAlterConfigsResponse(resources: results)
     }
 
     private func alter(_ change: ConfigChange, validateOnly: Bool) async throws(RequestFailure) {

@@ -24,9 +24,9 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
     case createTopics = 1009
     /// Delete topics.
     case deleteTopics = 1010
-    /// Change settings of topics.
+    /// Add partitions to topics.
     case createPartitions = 1011
-    /// Change configurations.
+    /// Change settings of topics or brokers.
     case alterConfigs = 1012
     /// Allocate a block of producer ids.
     case allocateProducerIDs = 1013

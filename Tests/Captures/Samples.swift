@@ -101,7 +101,7 @@ package enum Samples {
             commands: [command],
             leaders: [leader]
         ),
-        CreateTopicsRequest(topics: [
+        ControllerCreateTopicsRequest(topics: [
             NewTopic(
                 name: "t",
                 partitions: 3,
@@ -111,14 +111,14 @@ package enum Samples {
                 configs: ["retention.ms": "1"]
             )
         ]),
-        DeleteTopicsRequest(
+        ControllerDeleteTopicsRequest(
             topics: [TopicReference(name: "t", topicID: TopicID(id))],
             force: true
         ),
-        CreatePartitionsRequest(topics: [
+        ControllerCreatePartitionsRequest(topics: [
             PartitionIncrease(name: "t", count: 6, assignments: ["3": [1]])
         ]),
-        AlterConfigsRequest(resources: [
+        ControllerAlterConfigsRequest(resources: [
             ConfigChange(resourceType: 2, name: "t", set: ["k": "v"], removed: ["x"])
         ]),
         AllocateProducerIDsRequest(count: 1000),
@@ -148,11 +148,11 @@ package enum Samples {
         RemoveControllerRequest(id: 2, directoryID: DirectoryID(id), timeoutMs: 30_000),
         DescribeControllersRequest(),
         ControlledShutdownRequest(isHindered: true),
-        UpdateFeaturesRequest(level: 2, validateOnly: true),
+        ControllerUpdateFeaturesRequest(level: 2, validateOnly: true),
         RecoverReplicaRequest(group: 1001, node: node, continueAfter: 7),
         RecoverPartitionRequest(topicName: "t", partitionID: 0, recovers: true),
         ReleaseBrokerRequest(brokerID: 2),
-        AlterClientQuotasRequest(quotas: [
+        ControllerAlterClientQuotasRequest(quotas: [
             QuotaAlteration(
                 user: QuotaName(name: "u"),
                 clientID: QuotaName(name: nil),
@@ -161,7 +161,7 @@ package enum Samples {
                 removed: ["producer_byte_rate"]
             )
         ]),
-        BalanceClusterRequest(.decommission, broker: 2, movesMax: 10),
+        ControllerBalanceClusterRequest(.decommission, broker: 2, movesMax: 10),
         AlterUsersRequest(users: [
             UserAlteration(name: "u", set: [credential], removed: [.scramSHA512])
         ]),
@@ -179,7 +179,7 @@ package enum Samples {
                 )
             ]
         ),
-        DescribeChangesRequest(after: 7, since: 1_700_000_000_000),
+        ControllerDescribeChangesRequest(after: 7, since: 1_700_000_000_000),
         VerifyTransactionsRequest(partitions: [
             VerifiedPartition(
                 transactionalID: "x",

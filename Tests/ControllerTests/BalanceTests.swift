@@ -24,12 +24,12 @@ import Testing
 
     private func ask(
         _ world: World,
-        _ action: BalanceClusterRequest.Action,
+        _ action: ControllerBalanceClusterRequest.Action,
         _ broker: BrokerID? = nil,
         movesMax: Int = 1_000
-    ) async throws -> BalanceClusterResponse {
+    ) async throws -> ControllerBalanceClusterResponse {
         try await world.controller.balanceCluster(
-            BalanceClusterRequest(action, broker: broker, movesMax: movesMax)
+            ControllerBalanceClusterRequest(action, broker: broker, movesMax: movesMax)
         )
     }
 

@@ -16,7 +16,7 @@ import Testing
         #expect(refused.message.contains("partitions_per_broker_max allows 4"))
         #expect(try await world.createTopic("last", partitions: 1).errorCode == 0)
         let grown = try await world.controller.createPartitions(
-            CreatePartitionsRequest(topics: [PartitionIncrease(name: "orders", count: 4)])
+            ControllerCreatePartitionsRequest(topics: [PartitionIncrease(name: "orders", count: 4)])
         )
         #expect(grown.topics.map(\.errorCode) == [44])
         // Without this topic no group could commit.
@@ -27,7 +27,7 @@ import Testing
         let world = await World(partitionsPerBrokerMax: 20)
         try await world.registerAll(2)
         let controller = world.controller
-        let request = CreateTopicsRequest(topics: [
+        let request = ControllerCreateTopicsRequest(topics: [
             NewTopic(name: "orders", partitions: 30, replicationFactor: 3, isAutomatic: true)
         ])
         _ = try await world.whileTicking(leadersReport: true) {

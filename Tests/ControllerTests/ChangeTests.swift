@@ -13,8 +13,8 @@ import Testing
     private func history(
         _ world: World,
         after version: MetadataVersion = 0
-    ) async throws -> DescribeChangesResponse {
-        try await world.controller.describeChanges(DescribeChangesRequest(after: version))
+    ) async throws -> ControllerDescribeChangesResponse {
+        try await world.controller.describeChanges(ControllerDescribeChangesRequest(after: version))
     }
 
     private func cluster() async throws -> World {

@@ -95,7 +95,9 @@ import Testing
             return world.capture.texts.contains(waits)
         }
         #expect(level(world) == 1)
-        let answer = try await world.controller.updateFeatures(UpdateFeaturesRequest(level: 2))
+        let answer = try await world.controller.updateFeatures(
+            ControllerUpdateFeaturesRequest(level: 2)
+        )
         #expect(answer.refusal == "broker 1 runs a release before 0.2.0")
         #expect(level(world) == 1)
     }
@@ -113,7 +115,7 @@ import Testing
             let task = Task {
                 defer { isDone.set() }
                 return try await controller.updateFeatures(
-                    UpdateFeaturesRequest(level: level, validateOnly: validateOnly)
+                    ControllerUpdateFeaturesRequest(level: level, validateOnly: validateOnly)
                 ).refusal
             }
             try await until("is answered") {

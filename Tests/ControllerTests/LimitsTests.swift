@@ -14,7 +14,7 @@ import Testing
         validateOnly: Bool = false
     ) async throws -> [NamedResult] {
         let controller = world.controller
-        let request = AlterConfigsRequest(resources: changes, validateOnly: validateOnly)
+        let request = ControllerAlterConfigsRequest(resources: changes, validateOnly: validateOnly)
         return try await world.whileTicking { try await controller.alterConfigs(request) }.resources
     }
 
@@ -24,7 +24,7 @@ import Testing
         validateOnly: Bool = false
     ) async throws -> [NamedResult] {
         let controller = world.controller
-        let request = AlterClientQuotasRequest(quotas: quotas, validateOnly: validateOnly)
+        let request = ControllerAlterClientQuotasRequest(quotas: quotas, validateOnly: validateOnly)
         return try await world.whileTicking {
             try await controller.alterClientQuotas(request)
         }.quotas
@@ -106,7 +106,7 @@ import Testing
         let controller = world.controller
         let answer = try await world.whileTicking {
             try await controller.createPartitions(
-                CreatePartitionsRequest(topics: [
+                ControllerCreatePartitionsRequest(topics: [
                     PartitionIncrease(name: "orders", count: 2),
                     PartitionIncrease(name: TopicName.consumerOffsets.text, count: 2),
                 ])

@@ -90,7 +90,7 @@ extension World {
         let world = await World()
         try await world.registerAll(2)
         let controller = world.controller
-        let request = CreateTopicsRequest(topics: [
+        let request = ControllerCreateTopicsRequest(topics: [
             NewTopic(name: "orders", partitions: 12, replicationFactor: 3, isAutomatic: true),
             NewTopic(name: "by-hand", partitions: 1, replicationFactor: 1),
         ])
@@ -115,7 +115,7 @@ extension World {
         let world = await World()
         try await world.registerAll()
         let controller = world.controller
-        let request = CreateTopicsRequest(topics: [
+        let request = ControllerCreateTopicsRequest(topics: [
             NewTopic(name: "orders", partitions: 1, replicationFactor: 3, isAutomatic: true)
         ])
         _ = try await world.whileTicking(leadersReport: true) {
@@ -276,7 +276,7 @@ extension World {
             assignments: ["0": [1, 2, 3]]
         )
         _ = try await world.whileTicking(leadersReport: true) {
-            try await controller.createTopics(CreateTopicsRequest(topics: [topic]))
+            try await controller.createTopics(ControllerCreateTopicsRequest(topics: [topic]))
         }
         _ = try await world.reassign("orders", to: [1, 2, 4])
         world.brokers.change(2) { $0.isUp = true }
@@ -299,7 +299,7 @@ extension World {
             assignments: ["0": [1, 2, 3]]
         )
         _ = try await world.whileTicking(leadersReport: true) {
-            try await controller.createTopics(CreateTopicsRequest(topics: [topic]))
+            try await controller.createTopics(ControllerCreateTopicsRequest(topics: [topic]))
         }
         try await world.settle { world.isStarted(on: 1) && world.isStarted(on: 3) }
         let founder = NodeID(owner: 2, incarnation: 1)

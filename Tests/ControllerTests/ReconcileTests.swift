@@ -59,7 +59,7 @@ import Testing
         let controller = world.controller
         _ = try await world.whileTicking {
             try await controller.deleteTopics(
-                DeleteTopicsRequest(topics: [TopicReference(name: "orders")])
+                ControllerDeleteTopicsRequest(topics: [TopicReference(name: "orders")])
             )
         }
         try await world.settle { world.brokers.hosted(1).isEmpty }
@@ -88,7 +88,7 @@ import Testing
         world.brokers.change(2) { $0.isUp = false }
         world.brokers.change(3) { $0.isUp = false }
         let controller = world.controller
-        let request = CreateTopicsRequest(
+        let request = ControllerCreateTopicsRequest(
             topics: [NewTopic(name: "orders", partitions: 2, replicationFactor: 3)]
         )
         let response = Task { try await controller.createTopics(request) }
@@ -159,7 +159,7 @@ import Testing
                     replicationFactor: Int16.random(in: 1...3, using: &random)
                 )
                 _ = try await world.controller.createTopics(
-                    CreateTopicsRequest(topics: [topic], timeoutMs: 0)
+                    ControllerCreateTopicsRequest(topics: [topic], timeoutMs: 0)
                 )
             case 2:
                 guard number > 0 else { continue }
@@ -167,7 +167,7 @@ import Testing
                 let controller = world.controller
                 _ = try await world.whileTicking(step: .milliseconds(50)) {
                     try await controller.deleteTopics(
-                        DeleteTopicsRequest(topics: [TopicReference(name: name)])
+                        ControllerDeleteTopicsRequest(topics: [TopicReference(name: name)])
                     )
                 }
             case 3:

@@ -55,7 +55,7 @@ import Testing
         let world = await World()
         try await world.registerAll()
         let controller = world.controller
-        let request = CreateTopicsRequest(
+        let request = ControllerCreateTopicsRequest(
             topics: [NewTopic(name: "orders", partitions: 1, replicationFactor: 3)],
             timeoutMs: 500
         )
@@ -72,7 +72,7 @@ import Testing
         try await world.register(1)
         try await world.register(2)
         let response = try await world.controller.createTopics(
-            CreateTopicsRequest(topics: [
+            ControllerCreateTopicsRequest(topics: [
                 NewTopic(name: "orders", partitions: 1, replicationFactor: 3)
             ])
         )
@@ -108,7 +108,7 @@ import Testing
         try await world.lose(2)
         for assignments in [nil, ["0": [BrokerID(1), 2, 3]]] {
             let response = try await world.controller.createTopics(
-                CreateTopicsRequest(topics: [
+                ControllerCreateTopicsRequest(topics: [
                     NewTopic(
                         name: "orders",
                         partitions: 1,
@@ -131,7 +131,7 @@ import Testing
         let created = try await world.createTopic(name)
         for reference in [TopicReference(name: name), TopicReference(topicID: created.topicID)] {
             let answer = try await world.controller.deleteTopics(
-                DeleteTopicsRequest(topics: [reference])
+                ControllerDeleteTopicsRequest(topics: [reference])
             )
             #expect(answer.topics.first?.errorCode == 17)
             #expect(answer.topics.first?.message.contains("--force") == true)
@@ -140,7 +140,7 @@ import Testing
         let controller = world.controller
         let forced = try await world.whileTicking {
             try await controller.deleteTopics(
-                DeleteTopicsRequest(topics: [TopicReference(name: name)], force: true)
+                ControllerDeleteTopicsRequest(topics: [TopicReference(name: name)], force: true)
             )
         }
         #expect(forced.topics.first?.errorCode == 0)
@@ -181,7 +181,9 @@ import Testing
         )
         let world = await World()
         try await world.registerAll()
-        let response = try await world.controller.createTopics(CreateTopicsRequest(topics: [topic]))
+        let response = try await world.controller.createTopics(
+            ControllerCreateTopicsRequest(topics: [topic])
+        )
         #expect(response.topics.first?.errorCode == bad.code)
         #expect(response.topics.first?.message.isEmpty == false)
         #expect(world.log.store.metadata.topics.isEmpty)
@@ -196,14 +198,16 @@ import Testing
         _ = try await world.createTopic("orders", partitions: 1)
         let topic = NewTopic(name: "orders", partitions: 1, replicationFactor: 1)
         let other = NewTopic(name: "other", partitions: 2, replicationFactor: 1)
-        let again = try await world.controller.createTopics(CreateTopicsRequest(topics: [topic]))
+        let again = try await world.controller.createTopics(
+            ControllerCreateTopicsRequest(topics: [topic])
+        )
         #expect(again.topics.map(\.errorCode) == [36])
         let twice = try await world.controller.createTopics(
-            CreateTopicsRequest(topics: [other, other])
+            ControllerCreateTopicsRequest(topics: [other, other])
         )
         #expect(twice.topics.map(\.errorCode) == [42, 42])
         let checked = try await world.controller.createTopics(
-            CreateTopicsRequest(topics: [other], validateOnly: true)
+            ControllerCreateTopicsRequest(topics: [other], validateOnly: true)
         )
         #expect(checked.topics.map(\.errorCode) == [0])
         #expect(checked.topics.first?.partitions == 2)
@@ -219,7 +223,7 @@ import Testing
         let controller = world.controller
         let deleted = try await world.whileTicking {
             try await controller.deleteTopics(
-                DeleteTopicsRequest(topics: [TopicReference(name: "orders")])
+                ControllerDeleteTopicsRequest(topics: [TopicReference(name: "orders")])
             )
         }
         #expect(world.log.store.metadata.topics.isEmpty)
@@ -247,7 +251,7 @@ import Testing
         try await world.registerAll()
         let id = TopicID(UniqueID(high: 4, low: 4))
         let response = try await world.controller.deleteTopics(
-            DeleteTopicsRequest(topics: [
+            ControllerDeleteTopicsRequest(topics: [
                 TopicReference(name: "nothing"), TopicReference(topicID: id),
             ])
         )
@@ -261,7 +265,7 @@ import Testing
         let controller = world.controller
         let more = try await world.whileTicking {
             try await controller.createPartitions(
-                CreatePartitionsRequest(topics: [
+                ControllerCreatePartitionsRequest(topics: [
                     PartitionIncrease(name: "orders", count: 4),
                     PartitionIncrease(name: "orders", count: 2),
                     PartitionIncrease(name: "nothing", count: 2),
@@ -272,7 +276,7 @@ import Testing
         try await world.settle { world.brokers.hosted(2).count == 4 }
         let altered = try await world.whileTicking {
             try await controller.alterConfigs(
-                AlterConfigsRequest(resources: [
+                ControllerAlterConfigsRequest(resources: [
                     ConfigChange(
                         resourceType: 2,
                         name: "orders",
@@ -302,7 +306,7 @@ import Testing
             for number in 1...9 {
                 group.addTask {
                     _ = try? await controller.createTopics(
-                        CreateTopicsRequest(
+                        ControllerCreateTopicsRequest(
                             topics: [
                                 NewTopic(
                                     name: "t\(number)",

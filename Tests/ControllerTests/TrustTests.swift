@@ -174,7 +174,7 @@ import Testing
             assignments: ["0": [1, 2, 3]]
         )
         _ = try await world.whileTicking(leadersReport: true) {
-            try await controller.createTopics(CreateTopicsRequest(topics: [topic]))
+            try await controller.createTopics(ControllerCreateTopicsRequest(topics: [topic]))
         }
         let leader = NodeID(owner: 1, incarnation: 1)
         func say(

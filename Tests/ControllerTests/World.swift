@@ -165,7 +165,7 @@ struct World {
         replicas: Int16 = 3,
         timeoutMs: Int32 = 5_000
     ) async throws -> CreatedTopic {
-        let request = CreateTopicsRequest(
+        let request = ControllerCreateTopicsRequest(
             topics: [NewTopic(name: name, partitions: partitions, replicationFactor: replicas)],
             timeoutMs: timeoutMs
         )

@@ -122,7 +122,7 @@ import Testing
         )
         #expect(
             try text(
-                Answer<CreateTopicsResponse>.refused(
+                Answer<ControllerCreateTopicsResponse>.refused(
                     .notControllerLeader(leaderID: 2, leaderAddress: "c2:9190")
                 )
             )
@@ -186,7 +186,7 @@ import Testing
     @Test func `a missing field in a list is refused with its place`() {
         let error = #expect(throws: InterBrokerCodingError.self) {
             try decode(
-                CreateTopicsRequest.self,
+                ControllerCreateTopicsRequest.self,
                 #"{"topics":[{"name":"a","partitions":1,"replication_factor":1},{"name":"b"}]}"#
             )
         }

@@ -128,7 +128,7 @@ import Testing
             RequestConfig(
                 .deleteTopics,
                 .metadataWrite,
-                ClosureHandler<DeleteTopicsRequest> { _, context in
+                ClosureHandler<ControllerDeleteTopicsRequest> { _, context in
                     // As for the address that a broker registers.
                     let isThere = await context.comesFrom("192.0.2.7:9192") == true
                     return isThere ? .success(.init(topics: [])) : .failure(Refusal("elsewhere"))
@@ -147,7 +147,7 @@ import Testing
                 var (options, sender) = (peers.call, Peers.broker)
                 (options.tls, sender.id) = (tls, id)
                 do {
-                    let request = DeleteTopicsRequest(topics: [])
+                    let request = ControllerDeleteTopicsRequest(topics: [])
                     _ = try await sendRequest(
                         request,
                         to: peers.target,

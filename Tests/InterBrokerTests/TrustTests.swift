@@ -84,7 +84,8 @@ import Testing
             RequestConfig(
                 .deleteTopics,
                 .metadataWrite,
-                ClosureHandler<DeleteTopicsRequest> { _, _ in .success(.init(topics: [])) }
+                ClosureHandler<ControllerDeleteTopicsRequest> { _, _ in .success(.init(topics: []))
+                }
             )
         ]
         let change: (inout ListenerOptions, inout PeerChecks) -> Void = { _, checks in
@@ -98,7 +99,7 @@ import Testing
             let text: String
             do throws(InterBrokerError) {
                 _ = try await sendRequest(
-                    DeleteTopicsRequest(topics: []),
+                    ControllerDeleteTopicsRequest(topics: []),
                     to: peers.target,
                     from: Peers.broker,
                     options: peers.call

@@ -238,6 +238,16 @@ import Testing
         }
     }
 
+    @Test func `no inter-broker message has the name of a Kafka message`() {
+        func messages(of module: String) -> Set<String> {
+            let names = sources(of: module).flatMap { $0.scan.types.map(\.name) }
+            return Set(names.filter { $0.hasSuffix("Request") || $0.hasSuffix("Response") })
+        }
+        let kafka = messages(of: "KafkaProtocol")
+        #expect(kafka.contains("CreateTopicsRequest"))
+        #expect(kafka.intersection(messages(of: "InterBrokerProtocol")) == [])
+    }
+
     /// The dependencies by target, as module names, from the manifest itself.
     func declaredDependencies() throws -> [String: Set<String>] {
         let scratch = FileManager.default.temporaryDirectory

@@ -105,7 +105,7 @@ final class TopicCreator {
         guard let controllers,
             limits.creations.withLock({ $0.underWay.insert(topic.name).inserted })
         else { return }
-        let request = InterBrokerProtocol.CreateTopicsRequest(topics: [topic])
+        let request = ControllerCreateTopicsRequest(topics: [topic])
         controllers.ask(request, for: requester) { result in
             self.limits.creations.withLock { _ = $0.underWay.remove(topic.name) }
             switch result {

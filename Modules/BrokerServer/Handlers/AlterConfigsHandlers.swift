@@ -43,7 +43,7 @@ enum AlterConfigsHandlers {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.AlterConfigsRequest(reading: &reader, version: request.version)
+        let body = try AlterConfigsRequest(reading: &reader, version: request.version)
         let alterations = body.resources.map { resource in
             Alteration(
                 resourceType: resource.resourceType,
@@ -53,9 +53,9 @@ enum AlterConfigsHandlers {
             )
         }
         alter(broker, request, alterations, validateOnly: body.validateOnly) { results in
-            var response = KafkaProtocol.AlterConfigsResponse()
+            var response = AlterConfigsResponse()
             response.responses = zip(alterations, results).map { alteration, result in
-                var answer = KafkaProtocol.AlterConfigsResponse.AlterConfigsResourceResponse()
+                var answer = AlterConfigsResponse.AlterConfigsResourceResponse()
                 answer.resourceType = alteration.resourceType
                 answer.resourceName = alteration.name
                 answer.errorCode = result.errorCode
@@ -96,7 +96,7 @@ enum AlterConfigsHandlers {
             }
         }
         guard let controllers = broker.controllers, !changes.isEmpty else { return done(results) }
-        let order = InterBrokerProtocol.AlterConfigsRequest(
+        let order = ControllerAlterConfigsRequest(
             resources: changes.map(\.change),
             validateOnly: validateOnly
         )

@@ -8,7 +8,7 @@ import NIOCore
 /// The controller leader answers; brokers pass on.
 enum BalanceClusterHandler {
     /// By the numbers that clients send.
-    private static let actions: [InterBrokerProtocol.BalanceClusterRequest.Action] = [
+    private static let actions: [ControllerBalanceClusterRequest.Action] = [
         .planReplicas, .planLeaders, .planDecommission, .decommission, .recommission,
     ]
 
@@ -17,11 +17,11 @@ enum BalanceClusterHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.BalanceClusterRequest(
+        let body = try BalanceClusterRequest(
             reading: &reader,
             version: request.version
         )
-        let answer = { (response: KafkaProtocol.BalanceClusterResponse) in
+        let answer = { (response: BalanceClusterResponse) in
             request.answer { response.write(to: &$0, version: request.version) }
         }
         guard let controllers = broker.controllers else {
@@ -36,7 +36,7 @@ enum BalanceClusterHandler {
         guard request.allows(operation, .cluster) else {
             return answer(failure(.clusterAuthorizationFailed, AccessDenial.message))
         }
-        let question = InterBrokerProtocol.BalanceClusterRequest(
+        let question = ControllerBalanceClusterRequest(
             action,
             broker: body.brokerId < 0 ? nil : BrokerID(body.brokerId),
             movesMax: Int(body.movesMax)
@@ -53,22 +53,22 @@ enum BalanceClusterHandler {
     private static func failure(
         _ error: KafkaError,
         _ message: String
-    ) -> KafkaProtocol.BalanceClusterResponse {
-        var response = KafkaProtocol.BalanceClusterResponse()
+    ) -> BalanceClusterResponse {
+        var response = BalanceClusterResponse()
         response.errorCode = error.rawValue
         response.errorMessage = message
         return response
     }
 
     private static func describe(
-        _ plan: InterBrokerProtocol.BalanceClusterResponse
-    ) -> KafkaProtocol.BalanceClusterResponse {
-        var response = KafkaProtocol.BalanceClusterResponse()
+        _ plan: ControllerBalanceClusterResponse
+    ) -> BalanceClusterResponse {
+        var response = BalanceClusterResponse()
         response.errorCode = plan.errorCode
         response.errorMessage = plan.errorCode == 0 ? nil : plan.message
         response.moveCount = Int32(clamping: plan.moveCount)
         response.moves = plan.moves.map { planned in
-            var move = KafkaProtocol.BalanceClusterResponse.PlannedMove()
+            var move = BalanceClusterResponse.PlannedMove()
             move.topicName = planned.topicName
             move.partitionIndex = planned.partitionID.rawValue
             move.replicas = planned.replicas.map(\.rawValue)
@@ -77,7 +77,7 @@ enum BalanceClusterHandler {
         }
         response.blockedCount = Int32(clamping: plan.blockedCount)
         response.blocked = plan.blocked.map { partition in
-            var blocked = KafkaProtocol.BalanceClusterResponse.BlockedPartition()
+            var blocked = BalanceClusterResponse.BlockedPartition()
             blocked.topicName = partition.topicName
             blocked.partitionIndex = partition.partitionID.rawValue
             blocked.reason = partition.reason

@@ -129,14 +129,14 @@ extension ClientQuotaHandlers {
 // MARK: Changes
 
 extension ClientQuotaHandlers {
-    private typealias Entry = KafkaProtocol.AlterClientQuotasRequest.EntryData
+    private typealias Entry = AlterClientQuotasRequest.EntryData
 
     static func alter(
         _ broker: Broker,
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.AlterClientQuotasRequest(
+        let body = try AlterClientQuotasRequest(
             reading: &reader,
             version: request.version
         )
@@ -159,7 +159,7 @@ extension ClientQuotaHandlers {
         guard let controllers = broker.controllers, !changes.isEmpty else {
             return answer(request, body, failures)
         }
-        let order = InterBrokerProtocol.AlterClientQuotasRequest(
+        let order = ControllerAlterClientQuotasRequest(
             quotas: changes.map(\.alteration),
             validateOnly: body.validateOnly
         )
@@ -225,11 +225,11 @@ extension ClientQuotaHandlers {
 
     private static func answer(
         _ request: KafkaRequest,
-        _ body: KafkaProtocol.AlterClientQuotasRequest,
+        _ body: AlterClientQuotasRequest,
         _ failures: [Failure?]
     ) {
-        typealias Result = KafkaProtocol.AlterClientQuotasResponse.EntryData
-        var response = KafkaProtocol.AlterClientQuotasResponse()
+        typealias Result = AlterClientQuotasResponse.EntryData
+        var response = AlterClientQuotasResponse()
         response.entries = zip(body.entries, failures).map { entry, failure in
             var result = Result()
             result.errorCode = failure?.error.rawValue ?? 0

@@ -5,7 +5,7 @@ import NIOCore
 
 /// CreatePartitions: topics get more partitions; the controller leader decides.
 enum CreatePartitionsHandler {
-    private typealias Topic = KafkaProtocol.CreatePartitionsRequest.CreatePartitionsTopic
+    private typealias Topic = CreatePartitionsRequest.CreatePartitionsTopic
 
     /// Asks the controller leader, and answers once the new partitions have leaders.
     static func handle(
@@ -13,7 +13,7 @@ enum CreatePartitionsHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.CreatePartitionsRequest(
+        let body = try CreatePartitionsRequest(
             reading: &reader,
             version: request.version
         )
@@ -48,7 +48,7 @@ enum CreatePartitionsHandler {
             return answer(request, body, refused)
         }
         let timeout = max(0, body.timeoutMs)
-        let order = InterBrokerProtocol.CreatePartitionsRequest(
+        let order = ControllerCreatePartitionsRequest(
             topics: topics.map { increase($0, broker) },
             validateOnly: body.validateOnly,
             timeoutMs: timeout
@@ -108,17 +108,17 @@ enum CreatePartitionsHandler {
 
     private static func answer(
         _ request: KafkaRequest,
-        _ body: KafkaProtocol.CreatePartitionsRequest,
+        _ body: CreatePartitionsRequest,
         _ results: [String: NamedResult]
     ) {
         let counts = Dictionary(body.topics.map { ($0.name, 1) }, uniquingKeysWith: +)
-        var response = KafkaProtocol.CreatePartitionsResponse()
+        var response = CreatePartitionsResponse()
         let isOverQuota = results.values.contains {
             $0.errorCode == KafkaError.throttlingQuotaExceeded.rawValue
         }
         if isOverQuota { response.throttleTimeMs = request.mutationWait }
         response.results = body.topics.map { topic in
-            var answer = KafkaProtocol.CreatePartitionsResponse.CreatePartitionsTopicResult()
+            var answer = CreatePartitionsResponse.CreatePartitionsTopicResult()
             answer.name = topic.name
             if counts[topic.name] != 1 {
                 answer.errorCode = KafkaError.invalidRequest.rawValue

@@ -12,11 +12,11 @@ enum DescribeChangesHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.DescribeChangesRequest(
+        let body = try DescribeChangesRequest(
             reading: &reader,
             version: request.version
         )
-        typealias Response = KafkaProtocol.DescribeChangesResponse
+        typealias Response = DescribeChangesResponse
         guard request.allowsOrRefuses(.describe, as: Response.self) else { return }
         let answer = { (response: Response) in
             request.answer { response.write(to: &$0, version: request.version) }
@@ -24,7 +24,7 @@ enum DescribeChangesHandler {
         guard let controllers = broker.controllers else {
             return answer(failure("this broker has no controllers"))
         }
-        let question = InterBrokerProtocol.DescribeChangesRequest(
+        let question = ControllerDescribeChangesRequest(
             after: MetadataVersion(UInt64(max(0, body.afterVersion))),
             since: body.since
         )
@@ -36,20 +36,20 @@ enum DescribeChangesHandler {
         }
     }
 
-    private static func failure(_ message: String) -> KafkaProtocol.DescribeChangesResponse {
-        var response = KafkaProtocol.DescribeChangesResponse()
+    private static func failure(_ message: String) -> DescribeChangesResponse {
+        var response = DescribeChangesResponse()
         response.errorCode = KafkaError.requestTimedOut.rawValue
         response.errorMessage = message
         return response
     }
 
     private static func describe(
-        _ page: InterBrokerProtocol.DescribeChangesResponse
-    ) -> KafkaProtocol.DescribeChangesResponse {
-        var response = KafkaProtocol.DescribeChangesResponse()
+        _ page: ControllerDescribeChangesResponse
+    ) -> DescribeChangesResponse {
+        var response = DescribeChangesResponse()
         // What a later release has written otherwise is left out.
         response.changes = page.changes.compactMap { try? ChangeRecord(json: $0) }.map { record in
-            var change = KafkaProtocol.DescribeChangesResponse.DescribedChange()
+            var change = DescribeChangesResponse.DescribedChange()
             change.metadataVersion = Int64(clamping: record.version.rawValue)
             change.time = record.time
             change.kind = record.kind.rawValue

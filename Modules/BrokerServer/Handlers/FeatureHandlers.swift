@@ -7,7 +7,7 @@ import Model
 ///
 /// There is one feature, `martlet.version`; its levels only rise. The controller leader decides.
 enum FeatureHandlers {
-    private typealias Update = KafkaProtocol.UpdateFeaturesRequest.FeatureUpdateKey
+    private typealias Update = UpdateFeaturesRequest.FeatureUpdateKey
 
     private struct Failure: Error {
         let error: KafkaError
@@ -19,11 +19,11 @@ enum FeatureHandlers {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.UpdateFeaturesRequest(
+        let body = try UpdateFeaturesRequest(
             reading: &reader,
             version: request.version
         )
-        guard request.allowsOrRefuses(.alter, as: KafkaProtocol.UpdateFeaturesResponse.self) else {
+        guard request.allowsOrRefuses(.alter, as: UpdateFeaturesResponse.self) else {
             return
         }
         let update: Update
@@ -35,7 +35,7 @@ enum FeatureHandlers {
         guard let controllers = broker.controllers else {
             return answer(request, body, .requestTimedOut, "this broker has no controllers")
         }
-        let order = InterBrokerProtocol.UpdateFeaturesRequest(
+        let order = ControllerUpdateFeaturesRequest(
             level: Int(update.maxVersionLevel),
             validateOnly: body.validateOnly
         )
@@ -51,7 +51,7 @@ enum FeatureHandlers {
     }
 
     private static func validated(
-        _ body: KafkaProtocol.UpdateFeaturesRequest
+        _ body: UpdateFeaturesRequest
     ) throws(Failure) -> Update {
         guard body.featureUpdates.count == 1, let update = body.featureUpdates.first else {
             throw Failure(error: .invalidRequest, message: "name one feature")
@@ -71,15 +71,15 @@ enum FeatureHandlers {
 
     private static func answer(
         _ request: KafkaRequest,
-        _ body: KafkaProtocol.UpdateFeaturesRequest,
+        _ body: UpdateFeaturesRequest,
         _ error: KafkaError,
         _ message: String?
     ) {
-        var response = KafkaProtocol.UpdateFeaturesResponse()
+        var response = UpdateFeaturesResponse()
         response.errorCode = error.rawValue
         response.errorMessage = message
         response.results = body.featureUpdates.map { update in
-            var result = KafkaProtocol.UpdateFeaturesResponse.UpdatableFeatureResult()
+            var result = UpdateFeaturesResponse.UpdatableFeatureResult()
             result.feature = update.feature
             result.errorCode = error.rawValue
             result.errorMessage = message

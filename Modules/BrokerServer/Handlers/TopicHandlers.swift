@@ -12,7 +12,7 @@ enum TopicHandlers {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.CreateTopicsRequest(
+        let body = try CreateTopicsRequest(
             reading: &reader,
             version: request.version
         )
@@ -48,7 +48,7 @@ enum TopicHandlers {
             return answer(broker, request, body, refused, [:])
         }
         let timeout = max(0, body.timeoutMs)
-        let order = InterBrokerProtocol.CreateTopicsRequest(
+        let order = ControllerCreateTopicsRequest(
             topics: topics,
             validateOnly: body.validateOnly,
             timeoutMs: timeout
@@ -84,7 +84,7 @@ enum TopicHandlers {
     }
 
     private static func newTopic(
-        _ topic: KafkaProtocol.CreateTopicsRequest.CreatableTopic,
+        _ topic: CreateTopicsRequest.CreatableTopic,
         _ broker: Broker
     ) -> Result<NewTopic, TopicRefusal> {
         guard TopicName(topic.name) != nil else {
@@ -149,17 +149,17 @@ enum TopicHandlers {
     private static func answer(
         _ broker: Broker,
         _ request: KafkaRequest,
-        _ body: KafkaProtocol.CreateTopicsRequest,
+        _ body: CreateTopicsRequest,
         _ refused: [String: (KafkaError, String)],
         _ created: [String: CreatedTopic]
     ) {
         let access = request.access
-        var response = KafkaProtocol.CreateTopicsResponse()
+        var response = CreateTopicsResponse()
         if refused.values.contains(where: { $0.0 == .throttlingQuotaExceeded }) {
             response.throttleTimeMs = request.mutationWait
         }
         for topic in body.topics {
-            var answer = KafkaProtocol.CreateTopicsResponse.CreatableTopicResult()
+            var answer = CreateTopicsResponse.CreatableTopicResult()
             answer.name = topic.name
             if let (error, message) = refused[topic.name] {
                 answer.errorCode = error.rawValue
@@ -186,12 +186,12 @@ enum TopicHandlers {
 }
 
 extension TopicHandlers {
-    private typealias Setting = KafkaProtocol.CreateTopicsResponse.CreatableTopicResult
+    private typealias Setting = CreateTopicsResponse.CreatableTopicResult
         .CreatableTopicConfigs
 
     /// What is configured for a topic that was created, or could be.
     private static func settings(
-        of topic: KafkaProtocol.CreateTopicsRequest.CreatableTopic,
+        of topic: CreateTopicsRequest.CreatableTopic,
         _ broker: Broker
     ) -> [Setting] {
         let given = topic.configs.compactMap { config in
@@ -219,7 +219,7 @@ extension TopicHandlers {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try KafkaProtocol.DeleteTopicsRequest(
+        let body = try DeleteTopicsRequest(
             reading: &reader,
             version: request.version
         )
@@ -250,7 +250,7 @@ extension TopicHandlers {
         }
         guard let controllers = broker.controllers, allowed > 0 else { return answer(postponed) }
         let timeout = Int64(max(0, min(body.timeoutMs, 30_000)))
-        let order = InterBrokerProtocol.DeleteTopicsRequest(
+        let order = ControllerDeleteTopicsRequest(
             topics: Array(rest[..<allowed]),
             force: body.force ? true : nil
         )
@@ -303,13 +303,13 @@ extension TopicHandlers {
         _ wanted: [TopicReference],
         _ deleted: [DeletedTopic?]
     ) {
-        var response = KafkaProtocol.DeleteTopicsResponse()
+        var response = DeleteTopicsResponse()
         let isOverQuota = deleted.contains {
             $0?.errorCode == KafkaError.throttlingQuotaExceeded.rawValue
         }
         if isOverQuota { response.throttleTimeMs = request.mutationWait }
         for (place, topic) in wanted.enumerated() {
-            var answer = KafkaProtocol.DeleteTopicsResponse.DeletableTopicResult()
+            var answer = DeleteTopicsResponse.DeletableTopicResult()
             answer.name = topic.name
             answer.topicId = topic.topicID?.id ?? .zero
             if let found = deleted[place] {

@@ -376,13 +376,13 @@ extension RequestDivider {
     }
 
     static let alterConfigs = RequestDivider(isOneByOne: true) {
-        (request: KafkaProtocol.AlterConfigsRequest) in
+        (request: AlterConfigsRequest) in
         cut(request.resources, 20).map {
             var part = request
             part.resources = $0
             return part
         }
-    } join: { (whole: inout KafkaProtocol.AlterConfigsResponse, part) in
+    } join: { (whole: inout AlterConfigsResponse, part) in
         whole.responses += part.responses
     }
 

@@ -1,7 +1,7 @@
 public import Model
 
 /// Plans how replicas are spread, or begins or ends the decommissioning of a broker.
-public struct BalanceClusterRequest: InterBrokerRequest {
+public struct ControllerBalanceClusterRequest: InterBrokerRequest {
     /// What is wanted.
     public enum Action: String, Codable, Sendable, CaseIterable {
         /// A plan that spreads replicas and preferred leaders evenly.
@@ -17,7 +17,7 @@ public struct BalanceClusterRequest: InterBrokerRequest {
     }
 
     /// The answer to this request.
-    public typealias Response = BalanceClusterResponse
+    public typealias Response = ControllerBalanceClusterResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.balanceCluster
@@ -44,7 +44,7 @@ public struct BalanceClusterRequest: InterBrokerRequest {
 }
 
 /// A plan, and what the cluster knows of the broker that was named.
-public struct BalanceClusterResponse: Codable, Equatable, Sendable {
+public struct ControllerBalanceClusterResponse: Codable, Equatable, Sendable {
     /// Kafka's error code; 0 if it was done.
     public var errorCode: Int16
     /// A sentence for people.

@@ -1,9 +1,9 @@
 public import Model
 
 /// Reads who changed what: the next page of the changes that the controllers still know.
-public struct DescribeChangesRequest: InterBrokerRequest {
+public struct ControllerDescribeChangesRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = DescribeChangesResponse
+    public typealias Response = ControllerDescribeChangesResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.describeChanges
@@ -21,7 +21,7 @@ public struct DescribeChangesRequest: InterBrokerRequest {
 }
 
 /// A page of changes.
-public struct DescribeChangesResponse: Codable, Equatable, Sendable {
+public struct ControllerDescribeChangesResponse: Codable, Equatable, Sendable {
     /// The JSON text of each change, in order.
     public var changes: [String]
     /// The version up to which this page goes: where the next one begins.

@@ -1,7 +1,7 @@
 /// Raises the cluster's feature level.
-public struct UpdateFeaturesRequest: InterBrokerRequest {
+public struct ControllerUpdateFeaturesRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = UpdateFeaturesResponse
+    public typealias Response = ControllerUpdateFeaturesResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.updateFeatures
@@ -24,7 +24,7 @@ public struct UpdateFeaturesRequest: InterBrokerRequest {
 }
 
 /// Whether the level was raised, or could be.
-public struct UpdateFeaturesResponse: Codable, Equatable, Sendable {
+public struct ControllerUpdateFeaturesResponse: Codable, Equatable, Sendable {
     /// Why it was not; nil if it was, or could be.
     public var refusal: String?
 

@@ -1,7 +1,7 @@
 /// Changes how much clients may ask of each broker.
-public struct AlterClientQuotasRequest: InterBrokerRequest {
+public struct ControllerAlterClientQuotasRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = AlterClientQuotasResponse
+    public typealias Response = ControllerAlterClientQuotasResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.alterClientQuotas
@@ -70,7 +70,7 @@ public struct QuotaName: Codable, Equatable, Sendable {
 }
 
 /// The result for each change, in the order of the request.
-public struct AlterClientQuotasResponse: Codable, Equatable, Sendable {
+public struct ControllerAlterClientQuotasResponse: Codable, Equatable, Sendable {
     /// The results; their names are empty.
     public var quotas: [NamedResult]
 

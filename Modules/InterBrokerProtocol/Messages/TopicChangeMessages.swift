@@ -1,9 +1,9 @@
 public import Model
 
 /// Adds partitions to topics.
-public struct CreatePartitionsRequest: InterBrokerRequest {
+public struct ControllerCreatePartitionsRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = CreatePartitionsResponse
+    public typealias Response = ControllerCreatePartitionsResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.createPartitions
@@ -69,7 +69,7 @@ public struct PartitionIncrease: Codable, Equatable, Sendable {
 }
 
 /// The result for each topic, in the order of the request.
-public struct CreatePartitionsResponse: Codable, Equatable, Sendable {
+public struct ControllerCreatePartitionsResponse: Codable, Equatable, Sendable {
     /// The results.
     public var topics: [NamedResult]
 
@@ -119,9 +119,9 @@ public struct NamedResult: Codable, Equatable, Sendable {
 }
 
 /// Changes settings.
-public struct AlterConfigsRequest: InterBrokerRequest {
+public struct ControllerAlterConfigsRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = AlterConfigsResponse
+    public typealias Response = ControllerAlterConfigsResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.alterConfigs
@@ -192,7 +192,7 @@ public struct ConfigChange: Codable, Equatable, Sendable {
 }
 
 /// The result for each resource, in the order of the request.
-public struct AlterConfigsResponse: Codable, Equatable, Sendable {
+public struct ControllerAlterConfigsResponse: Codable, Equatable, Sendable {
     /// The results.
     public var resources: [NamedResult]
 

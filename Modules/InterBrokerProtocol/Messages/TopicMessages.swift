@@ -1,9 +1,9 @@
 public import Model
 
 /// Creates topics.
-public struct CreateTopicsRequest: InterBrokerRequest {
+public struct ControllerCreateTopicsRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = CreateTopicsResponse
+    public typealias Response = ControllerCreateTopicsResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.createTopics
@@ -96,7 +96,7 @@ public struct NewTopic: Codable, Equatable, Sendable {
 }
 
 /// The result for each topic, in the order of the request.
-public struct CreateTopicsResponse: Codable, Equatable, Sendable {
+public struct ControllerCreateTopicsResponse: Codable, Equatable, Sendable {
     /// The results.
     public var topics: [CreatedTopic]
 
@@ -164,9 +164,9 @@ public struct CreatedTopic: Codable, Equatable, Sendable {
 }
 
 /// Deletes topics.
-public struct DeleteTopicsRequest: InterBrokerRequest {
+public struct ControllerDeleteTopicsRequest: InterBrokerRequest {
     /// The answer to this request.
-    public typealias Response = DeleteTopicsResponse
+    public typealias Response = ControllerDeleteTopicsResponse
 
     /// The number before the frame.
     public static let type = InterBrokerRequestType.deleteTopics
@@ -208,7 +208,7 @@ public struct TopicReference: Codable, Equatable, Sendable {
 }
 
 /// The result for each topic, in the order of the request.
-public struct DeleteTopicsResponse: Codable, Equatable, Sendable {
+public struct ControllerDeleteTopicsResponse: Codable, Equatable, Sendable {
     /// The results.
     public var topics: [DeletedTopic]
 

@@ -165,9 +165,9 @@ extension ApiKey {
         case .deleteGroups: (DeleteGroupsRequest.self, DeleteGroupsResponse.self)
         case .offsetDelete: (OffsetDeleteRequest.self, OffsetDeleteResponse.self)
         case .apiVersions: (ApiVersionsRequest.self, ApiVersionsResponse.self)
-        case .createTopics: (KafkaProtocol.CreateTopicsRequest.self, CreateTopicsResponse.self)
+        case .createTopics: (CreateTopicsRequest.self, CreateTopicsResponse.self)
         case .deleteRecords: (DeleteRecordsRequest.self, DeleteRecordsResponse.self)
-        case .deleteTopics: (KafkaProtocol.DeleteTopicsRequest.self, DeleteTopicsResponse.self)
+        case .deleteTopics: (DeleteTopicsRequest.self, DeleteTopicsResponse.self)
         case .initProducerID: (InitProducerIdRequest.self, InitProducerIdResponse.self)
         case .addPartitionsToTxn:
             (AddPartitionsToTxnRequest.self, AddPartitionsToTxnResponse.self)
@@ -196,11 +196,11 @@ extension ApiKey {
         case .describeCluster: (DescribeClusterRequest.self, DescribeClusterResponse.self)
         case .updateFeatures: (UpdateFeaturesRequest.self, UpdateFeaturesResponse.self)
         case .alterConfigs:
-            (KafkaProtocol.AlterConfigsRequest.self, KafkaProtocol.AlterConfigsResponse.self)
+            (AlterConfigsRequest.self, AlterConfigsResponse.self)
         case .createPartitions:
             (
-                KafkaProtocol.CreatePartitionsRequest.self,
-                KafkaProtocol.CreatePartitionsResponse.self
+                CreatePartitionsRequest.self,
+                CreatePartitionsResponse.self
             )
         case .electLeaders: (ElectLeadersRequest.self, ElectLeadersResponse.self)
         case .incrementalAlterConfigs:
@@ -209,8 +209,8 @@ extension ApiKey {
             (DescribeClientQuotasRequest.self, DescribeClientQuotasResponse.self)
         case .alterClientQuotas:
             (
-                KafkaProtocol.AlterClientQuotasRequest.self,
-                KafkaProtocol.AlterClientQuotasResponse.self
+                AlterClientQuotasRequest.self,
+                AlterClientQuotasResponse.self
             )
         case .saslHandshake: (SaslHandshakeRequest.self, SaslHandshakeResponse.self)
         case .saslAuthenticate: (SaslAuthenticateRequest.self, SaslAuthenticateResponse.self)

@@ -75,7 +75,7 @@ import Testing
                 guard caller.clusterID != nil else {
                     throw .refused(Refusal("wrong cluster ID: none given"))
                 }
-                answer = CreateTopicsResponse(topics: [])
+                answer = ControllerCreateTopicsResponse(topics: [])
             }
             guard let response = answer as? Request.Response else {
                 throw .badAnswer(address: target.address, reason: "\(Request.type.name)")
@@ -135,7 +135,10 @@ import Testing
         }
         let lost = Controllers.Seen()
         await #expect(throws: InterBrokerError.noControllerLeader(addresses: "gone:9190")) {
-            try await makeLink(state, lost).ask(CreateTopicsRequest(topics: []), attempts: 2)
+            try await makeLink(state, lost).ask(
+                ControllerCreateTopicsRequest(topics: []),
+                attempts: 2
+            )
         }
         let founder = ControllerReplica(
             node: NodeID(owner: 1, incarnation: 1),
@@ -158,9 +161,12 @@ import Testing
         misled.leader.withLock { $0 = "gone:9190" }
         let nobody = InterBrokerError.noControllerLeader(addresses: "c1:9190, gone:9190")
         await #expect(throws: nobody) {
-            try await makeLink(reopened, misled).ask(CreateTopicsRequest(topics: []), attempts: 2)
+            try await makeLink(reopened, misled).ask(
+                ControllerCreateTopicsRequest(topics: []),
+                attempts: 2
+            )
         }
-        _ = try await link.ask(CreateTopicsRequest(topics: []), attempts: 2)
+        _ = try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 2)
         try await broker.stop()
         executor.stop()
     }
@@ -391,11 +397,11 @@ import Testing
             logger: broker.log.logger
         ) { Controllers(caller: $0, limit: $1, seen: seen) }
         await #expect(throws: InterBrokerError.self) {
-            try await link.ask(CreateTopicsRequest(topics: []), attempts: 3)
+            try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 3)
         }
         #expect(seen.types.withLock { $0 } == [], "nothing is sent that must be refused")
         let work = Task { await link.run(for: broker.reference) }
-        _ = try await link.ask(CreateTopicsRequest(topics: []), attempts: 10_000)
+        _ = try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 10_000)
         let types = seen.types.withLock { $0 }
         let registered = try #require(types.firstIndex(of: .registerBroker))
         #expect(try registered < #require(types.firstIndex(of: .createTopics)))

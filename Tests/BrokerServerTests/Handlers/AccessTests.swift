@@ -208,7 +208,7 @@ import Testing
         let broker = try await Self.start()
         let client = try await broker.client()
         try await Self.set(broker, Self.allow(.create, .topic("a")))
-        var request = KafkaProtocol.CreateTopicsRequest()
+        var request = CreateTopicsRequest()
         request.topics = ["a", "b"].map { name in
             AccessSamples.with(.init()) {
                 ($0.name, $0.numPartitions, $0.replicationFactor) = (name, 1, 1)
@@ -218,7 +218,7 @@ import Testing
             .createTopics,
             7,
             request,
-            KafkaProtocol.CreateTopicsResponse.self
+            CreateTopicsResponse.self
         )
         #expect(answer.topics.map(\.errorCode) == [0, 29])
         #expect(answer.topics[0].topicConfigErrorCode == 29, "it may not see the settings")

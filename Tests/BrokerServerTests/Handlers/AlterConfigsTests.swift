@@ -106,20 +106,20 @@ struct AlterConfigsTests {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
         _ = try await Self.alter(broker, Self.resource("t", ("max.message.bytes", 0, "2000")))
-        var resource = KafkaProtocol.AlterConfigsRequest.AlterConfigsResource()
+        var resource = AlterConfigsRequest.AlterConfigsResource()
         resource.resourceType = 2
         resource.resourceName = "t"
-        var config = KafkaProtocol.AlterConfigsRequest.AlterConfigsResource.AlterableConfig()
+        var config = AlterConfigsRequest.AlterConfigsResource.AlterableConfig()
         config.name = "min.insync.replicas"
         config.value = "1"
         resource.configs = [config]
-        var request = KafkaProtocol.AlterConfigsRequest()
+        var request = AlterConfigsRequest()
         request.resources = [resource]
         let answer = try await broker.client().call(
             .alterConfigs,
             2,
             request,
-            KafkaProtocol.AlterConfigsResponse.self
+            AlterConfigsResponse.self
         )
         #expect(answer.responses.map(\.errorCode) == [0])
         #expect(try await Self.configs(broker) == [ConfigEntry("min.insync.replicas", "1")])
@@ -130,9 +130,9 @@ struct AlterConfigsTests {
 extension TestController {
     /// Changes topics as the controller leader does.
     func alter(
-        _ request: InterBrokerProtocol.AlterConfigsRequest
-    ) -> InterBrokerProtocol.AlterConfigsResponse {
-        InterBrokerProtocol.AlterConfigsResponse(
+        _ request: ControllerAlterConfigsRequest
+    ) -> ControllerAlterConfigsResponse {
+        ControllerAlterConfigsResponse(
             resources: request.resources.map { change in
                 if change.resourceType == 4 {
                     guard change.name.isEmpty else { return NamedResult(name: "", errorCode: 42) }

@@ -12,13 +12,13 @@ import Testing
     {
         let broker = try await TestBroker.start()
         let answer: @Sendable (Any) -> Any? = { request in
-            guard let request = request as? InterBrokerProtocol.BalanceClusterRequest else {
+            guard let request = request as? ControllerBalanceClusterRequest else {
                 return nil
             }
             guard request.action == .decommission, let id = request.brokerID else {
-                return InterBrokerProtocol.BalanceClusterResponse(errorCode: 102, message: "no")
+                return ControllerBalanceClusterResponse(errorCode: 102, message: "no")
             }
-            return InterBrokerProtocol.BalanceClusterResponse(
+            return ControllerBalanceClusterResponse(
                 moves: [
                     InterBrokerProtocol.PlannedMove(
                         topicName: "t",
@@ -39,8 +39,8 @@ import Testing
             (broker.controllers as? TestController)?.quorum = answer
         }
         let client = try await broker.client()
-        func ask(_ action: Int8, _ id: Int32) async throws -> KafkaProtocol.BalanceClusterResponse {
-            var request = KafkaProtocol.BalanceClusterRequest()
+        func ask(_ action: Int8, _ id: Int32) async throws -> BalanceClusterResponse {
+            var request = BalanceClusterRequest()
             request.action = action
             request.brokerId = id
             request.movesMax = 7
@@ -48,7 +48,7 @@ import Testing
                 .balanceCluster,
                 0,
                 request,
-                KafkaProtocol.BalanceClusterResponse.self
+                BalanceClusterResponse.self
             )
         }
         let plan = try await ask(3, 4)

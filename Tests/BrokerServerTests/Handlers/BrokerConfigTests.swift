@@ -116,11 +116,11 @@ struct BrokerConfigTests {
         func grow(_ names: [String], to count: Int32, validateOnly: Bool = false) async throws
             -> [Int16]
         {
-            var request = KafkaProtocol.CreatePartitionsRequest()
+            var request = CreatePartitionsRequest()
             request.timeoutMs = 10_000
             request.validateOnly = validateOnly
             request.topics = names.map { name in
-                var topic = KafkaProtocol.CreatePartitionsRequest.CreatePartitionsTopic()
+                var topic = CreatePartitionsRequest.CreatePartitionsTopic()
                 (topic.name, topic.count, topic.assignments) = (name, count, nil)
                 return topic
             }
@@ -128,7 +128,7 @@ struct BrokerConfigTests {
                 .createPartitions,
                 3,
                 request,
-                KafkaProtocol.CreatePartitionsResponse.self
+                CreatePartitionsResponse.self
             )
             #expect(answer.results.map(\.name) == names)
             return answer.results.map(\.errorCode)
@@ -150,9 +150,9 @@ struct BrokerConfigTests {
 extension TestController {
     /// Adds partitions as the controller leader does.
     func grow(
-        _ request: InterBrokerProtocol.CreatePartitionsRequest
-    ) -> InterBrokerProtocol.CreatePartitionsResponse {
-        InterBrokerProtocol.CreatePartitionsResponse(
+        _ request: ControllerCreatePartitionsRequest
+    ) -> ControllerCreatePartitionsResponse {
+        ControllerCreatePartitionsResponse(
             topics: request.topics.map { increase in
                 guard let topic = TopicName(increase.name).flatMap({ cluster.topic($0) }) else {
                     return NamedResult(name: increase.name, errorCode: 3)

@@ -25,10 +25,10 @@ import Testing
             "Deleted topic orders"
         )
         let answer: @Sendable (Any) -> Any? = { request in
-            guard let request = request as? InterBrokerProtocol.DescribeChangesRequest else {
+            guard let request = request as? ControllerDescribeChangesRequest else {
                 return nil
             }
-            return InterBrokerProtocol.DescribeChangesResponse(
+            return ControllerDescribeChangesResponse(
                 changes: [record.json, "{}"],
                 last: request.after + 1,
                 hasMore: true,
@@ -39,13 +39,13 @@ import Testing
             (broker.controllers as? TestController)?.quorum = answer
         }
         let client = try await broker.client()
-        var request = KafkaProtocol.DescribeChangesRequest()
+        var request = DescribeChangesRequest()
         (request.afterVersion, request.since) = (6, 3)
         let page = try await client.call(
             .describeChanges,
             0,
             request,
-            KafkaProtocol.DescribeChangesResponse.self
+            DescribeChangesResponse.self
         )
         #expect(page.errorCode == 0 && page.lastVersion == 7 && page.hasMore)
         #expect(page.forgottenVersion == 3)
@@ -59,7 +59,7 @@ import Testing
             .describeChanges,
             0,
             request,
-            KafkaProtocol.DescribeChangesResponse.self
+            DescribeChangesResponse.self
         )
         #expect(first.lastVersion == 1, "below 0 is the beginning")
         try await broker.stop()

@@ -180,10 +180,10 @@ struct ClientQuotaTests {
         func create(
             _ names: [String],
             _ version: Int16
-        ) async throws -> KafkaProtocol.CreateTopicsResponse {
-            var request = KafkaProtocol.CreateTopicsRequest()
+        ) async throws -> CreateTopicsResponse {
+            var request = CreateTopicsRequest()
             request.topics = names.map { name in
-                var topic = KafkaProtocol.CreateTopicsRequest.CreatableTopic()
+                var topic = CreateTopicsRequest.CreatableTopic()
                 (topic.name, topic.numPartitions, topic.replicationFactor) = (name, 2, 1)
                 return topic
             }
@@ -191,7 +191,7 @@ struct ClientQuotaTests {
                 .createTopics,
                 version,
                 request,
-                KafkaProtocol.CreateTopicsResponse.self
+                CreateTopicsResponse.self
             )
         }
         // The first may exceed what is allowed.
@@ -200,24 +200,24 @@ struct ClientQuotaTests {
         #expect((1...10_000).contains(answer.throttleTimeMs))
         let again = try await create(["a"], 6)
         #expect(again.topics.map(\.errorCode) == [36] && again.throttleTimeMs == 0)
-        var grow = KafkaProtocol.CreatePartitionsRequest()
-        var topic = KafkaProtocol.CreatePartitionsRequest.CreatePartitionsTopic()
+        var grow = CreatePartitionsRequest()
+        var topic = CreatePartitionsRequest.CreatePartitionsTopic()
         (topic.name, topic.count) = ("a", 3)
         grow.topics = [topic]
         let grown = try await client.call(
             .createPartitions,
             3,
             grow,
-            KafkaProtocol.CreatePartitionsResponse.self
+            CreatePartitionsResponse.self
         )
         #expect(grown.results.map(\.errorCode) == [89] && grown.throttleTimeMs > 0)
-        var delete = KafkaProtocol.DeleteTopicsRequest()
+        var delete = DeleteTopicsRequest()
         delete.topicNames = ["a"]
         let deleted = try await client.call(
             .deleteTopics,
             5,
             delete,
-            KafkaProtocol.DeleteTopicsResponse.self
+            DeleteTopicsResponse.self
         )
         #expect(deleted.responses.map(\.errorCode) == [89] && deleted.throttleTimeMs > 0)
         // A client that does not know the error gets what it asks for, and is slowed down.
@@ -256,8 +256,8 @@ struct ClientQuotaTests {
         _ entity: [(String, String?)],
         _ key: String,
         _ value: Double
-    ) -> KafkaProtocol.AlterClientQuotasRequest.EntryData {
-        typealias Entry = KafkaProtocol.AlterClientQuotasRequest.EntryData
+    ) -> AlterClientQuotasRequest.EntryData {
+        typealias Entry = AlterClientQuotasRequest.EntryData
         var entry = Entry()
         entry.entity = entity.map { type, name in
             var part = Entry.EntityData()
@@ -278,7 +278,7 @@ struct ClientQuotaTests {
             let controller = broker.controllers as? TestController
             controller?.commit(.setFeatureLevel(FeatureLevel.newest))
             controller?.quorum = { [weak controller] request in
-                guard let request = request as? InterBrokerProtocol.AlterClientQuotasRequest else {
+                guard let request = request as? ControllerAlterClientQuotasRequest else {
                     return nil
                 }
                 for quota in request.quotas {
@@ -293,7 +293,7 @@ struct ClientQuotaTests {
                         .changeClientQuota(ClientQuotaChange(entity: entity, limits: limits))
                     )
                 }
-                return InterBrokerProtocol.AlterClientQuotasResponse(
+                return ControllerAlterClientQuotasResponse(
                     quotas: request.quotas.map { _ in NamedResult(name: "", errorCode: 0) }
                 )
             }
@@ -303,7 +303,7 @@ struct ClientQuotaTests {
     @Test func `quotas are changed and found again by what a client asks for`() async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()
-        var request = KafkaProtocol.AlterClientQuotasRequest()
+        var request = AlterClientQuotasRequest()
         request.entries = [
             Self.entry([("user", "u"), ("client-id", nil)], "producer_byte_rate", 5),
             Self.entry([("client-id", "c")], "request_percentage", 12.5),
@@ -317,7 +317,7 @@ struct ClientQuotaTests {
                 .alterClientQuotas,
                 1,
                 request,
-                KafkaProtocol.AlterClientQuotasResponse.self
+                AlterClientQuotasResponse.self
             ).entries.map(\.errorCode)
         }
         #expect(try await alter()[0] == 35, "older daemons know no quotas")

@@ -12,18 +12,18 @@ import Testing
         feature: String = "martlet.version",
         level: Int16 = 2,
         type: Int8 = 1
-    ) async throws -> KafkaProtocol.UpdateFeaturesResponse {
-        var update = KafkaProtocol.UpdateFeaturesRequest.FeatureUpdateKey()
+    ) async throws -> UpdateFeaturesResponse {
+        var update = UpdateFeaturesRequest.FeatureUpdateKey()
         update.feature = feature
         update.maxVersionLevel = level
         update.upgradeType = type
-        var request = KafkaProtocol.UpdateFeaturesRequest()
+        var request = UpdateFeaturesRequest()
         request.featureUpdates = [update]
         return try await client.call(
             .updateFeatures,
             1,
             request,
-            KafkaProtocol.UpdateFeaturesResponse.self
+            UpdateFeaturesResponse.self
         )
     }
 
@@ -32,10 +32,10 @@ import Testing
         let broker = try await TestBroker.start()
         try await broker.reference.run { broker in
             (broker.controllers as? TestController)?.quorum = { request in
-                guard let request = request as? InterBrokerProtocol.UpdateFeaturesRequest else {
+                guard let request = request as? ControllerUpdateFeaturesRequest else {
                     return nil
                 }
-                return InterBrokerProtocol.UpdateFeaturesResponse(
+                return ControllerUpdateFeaturesResponse(
                     refusal: request.level == 2 ? nil : "not yet"
                 )
             }

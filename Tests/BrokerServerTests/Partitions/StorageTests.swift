@@ -69,14 +69,14 @@ import Testing
         // Reading and deleting go on, and what is deleted makes room.
         let read = try await ServingTests.fetch(client, ServingTests.fetchRequest("t", 0))
         #expect(testValues(read.records) == ["before"])
-        var request = KafkaProtocol.DeleteTopicsRequest()
+        var request = DeleteTopicsRequest()
         request.topicNames = ["unused"]
         request.timeoutMs = 10_000
         let deleted = try await client.call(
             .deleteTopics,
             5,
             request,
-            KafkaProtocol.DeleteTopicsResponse.self
+            DeleteTopicsResponse.self
         )
         #expect(deleted.responses.map(\.errorCode) == [0])
         files.setCapacity(nil)

@@ -110,11 +110,11 @@ final class TestController: ControllerAccess {
         askers.append(requester)
         let response: Any
         switch request {
-        case let request as InterBrokerProtocol.CreateTopicsRequest: response = create(request)
-        case let request as InterBrokerProtocol.DeleteTopicsRequest: response = delete(request)
+        case let request as ControllerCreateTopicsRequest: response = create(request)
+        case let request as ControllerDeleteTopicsRequest: response = delete(request)
         case let request as ReassignPartitionsRequest: response = reassign(request)
-        case let request as InterBrokerProtocol.AlterConfigsRequest: response = alter(request)
-        case let request as InterBrokerProtocol.CreatePartitionsRequest: response = grow(request)
+        case let request as ControllerAlterConfigsRequest: response = alter(request)
+        case let request as ControllerCreatePartitionsRequest: response = grow(request)
         case let request as AllocateProducerIDsRequest:
             commit(.allocateProducerIDs(request.count))
             response = AllocateProducerIDsResponse(
@@ -134,10 +134,10 @@ final class TestController: ControllerAccess {
     }
 
     private func create(
-        _ request: InterBrokerProtocol.CreateTopicsRequest
-    ) -> InterBrokerProtocol.CreateTopicsResponse {
+        _ request: ControllerCreateTopicsRequest
+    ) -> ControllerCreateTopicsResponse {
         var random = SystemRandomNumberGenerator()
-        return InterBrokerProtocol.CreateTopicsResponse(
+        return ControllerCreateTopicsResponse(
             topics: request.topics.map { topic in
                 let id = TopicID(using: &random)
                 guard let name = TopicName(topic.name), cluster.topic(name) == nil else {
@@ -237,9 +237,9 @@ final class TestController: ControllerAccess {
     }
 
     private func delete(
-        _ request: InterBrokerProtocol.DeleteTopicsRequest
-    ) -> InterBrokerProtocol.DeleteTopicsResponse {
-        InterBrokerProtocol.DeleteTopicsResponse(
+        _ request: ControllerDeleteTopicsRequest
+    ) -> ControllerDeleteTopicsResponse {
+        ControllerDeleteTopicsResponse(
             topics: request.topics.map { reference in
                 guard let name = reference.name.flatMap({ TopicName($0) }),
                     let topic = cluster.topic(name)
