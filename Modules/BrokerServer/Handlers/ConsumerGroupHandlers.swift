@@ -2,7 +2,7 @@ import KafkaProtocol
 import Metadata
 import Model
 
-/// The APIs of consumer groups: decoded here, answered by the `GroupCoordinator`.
+/// The APIs of consumer groups: decoded here, answered by the `ConsumerGroupCoordinator`.
 enum ConsumerGroupHandlers {
     static func joinGroup(
         _ broker: Broker,
@@ -261,7 +261,7 @@ enum ConsumerGroupHandlers {
 
     private typealias Handle<Body, Response> =
         @Sendable (
-            GroupCoordinator, Body, CoordinatorClient, @escaping (Response) -> Void
+            ConsumerGroupCoordinator, Body, CoordinatorClient, @escaping (Response) -> Void
         ) -> Void
 
     /// Asks a group's coordinator, on whichever shard it is.

@@ -92,7 +92,7 @@ extension Shard {
     }
 }
 
-extension GroupCoordinator {
+extension ConsumerGroupCoordinator {
     /// What the groups that are coordinated here have committed; of too many some.
     fileprivate func committedOffsets(
         max: Int

@@ -38,7 +38,7 @@ final class Shard {
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
     )
     /// What answers the requests of consumer groups.
-    private(set) lazy var coordinator = GroupCoordinator(self)
+    private(set) lazy var coordinator = ConsumerGroupCoordinator(self)
     /// What coordinates transactions; the broker sets it before there are partitions.
     var transactions: TransactionCoordinator?
     /// Asks the coordinators of transactions; nil if this broker serves none.

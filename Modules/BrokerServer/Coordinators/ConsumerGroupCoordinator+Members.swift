@@ -2,7 +2,7 @@ import KafkaProtocol
 import Model
 import NIOCore
 
-extension GroupCoordinator {
+extension ConsumerGroupCoordinator {
     /// Answers JoinGroup.
     func joinGroup(
         _ request: JoinGroupRequest,

@@ -1,7 +1,7 @@
 import KafkaProtocol
 import Model
 
-extension GroupCoordinator {
+extension ConsumerGroupCoordinator {
     /// Answers OffsetCommit, once what it may commit is committed.
     ///
     /// A retention time of its own, as versions 2 to 4 have it, is ignored: the broker's counts.

@@ -1,7 +1,7 @@
 import KafkaProtocol
 import Model
 
-extension GroupCoordinator {
+extension ConsumerGroupCoordinator {
     /// Answers DeleteGroups for one group; `answer` gets Kafka's code once the group is deleted.
     func deleteGroup(_ id: String, answer: @escaping (Int16) -> Void) {
         switch partition(of: id) {

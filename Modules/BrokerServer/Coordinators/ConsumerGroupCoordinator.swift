@@ -9,7 +9,7 @@ import Telemetry
 /// broker leads.
 ///
 /// - Thread: the broker's event loop only.
-final class GroupCoordinator {
+final class ConsumerGroupCoordinator {
     /// What the coordinator must know of the cluster.
     struct Surroundings {
         /// How many partitions `__consumer_offsets` has; nil while it does not exist.

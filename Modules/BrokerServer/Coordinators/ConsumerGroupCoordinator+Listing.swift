@@ -2,7 +2,7 @@ import KafkaProtocol
 import Model
 import NIOCore
 
-extension GroupCoordinator {
+extension ConsumerGroupCoordinator {
     /// Answers DescribeGroups; a group that does not exist is "Dead", and since version 6 an error.
     func describeGroups(
         _ request: DescribeGroupsRequest,

@@ -14,13 +14,13 @@ final class GroupCoordinatorDriver {
 
     let loop = EmbeddedEventLoop()
     let clock = Clock()
-    let service: GroupCoordinator
+    let service: ConsumerGroupCoordinator
     var logs: [FakeOffsetsLog] = []
     static let partitions: Int32 = 4
 
     init(leading: Bool = true, hasTopic: Bool = true) {
         let clock = clock
-        let surroundings = GroupCoordinator.Surroundings(
+        let surroundings = ConsumerGroupCoordinator.Surroundings(
             partitionCount: { hasTopic ? Self.partitions : nil },
             partitionExists: { topic, partition in topic == "t" && (0..<3).contains(partition) },
             clock: {
@@ -30,7 +30,7 @@ final class GroupCoordinatorDriver {
                 )
             }
         )
-        service = GroupCoordinator(
+        service = ConsumerGroupCoordinator(
             eventLoop: loop,
             settings: .quick,
             surroundings: surroundings,
@@ -121,7 +121,7 @@ final class GroupCoordinatorDriver {
 }
 
 @Suite("The group APIs")
-struct GroupCoordinatorTests {
+struct ConsumerGroupCoordinatorTests {
     @Test func `a client joins, gets its share, and leaves`() throws {
         let driver = GroupCoordinatorDriver()
         let first = try #require(driver.join())
