@@ -38,16 +38,22 @@ enum SettingsFile {
     }
 
     private static func readBytes(_ path: String) throws(SettingsError) -> [UInt8] {
-        func failure(_ what: String) -> SettingsError {
-            let reason = String(cString: strerror(errno))
-            return SettingsError(
-                file: path,
-                problems: [.init(line: nil, sentence: "cannot \(what) the file: \(reason)")]
-            )
+        func problem(_ sentence: String) -> SettingsError {
+            SettingsError(file: path, problems: [.init(line: nil, sentence: sentence)])
         }
-        let file = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)
+        func failure(_ what: String) -> SettingsError {
+            problem("cannot \(what) the file: \(String(cString: strerror(errno)))")
+        }
+        // Opening a pipe would otherwise wait for its writer.
+        let file = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK)
         guard file >= 0 else { throw failure("open") }
         defer { close(file) }
+        // Settings are read more than once, and a pipe gives its bytes only once.
+        var status = stat()
+        guard fstat(file, &status) == 0 else { throw failure("read") }
+        guard status.st_mode & S_IFMT != S_IFIFO else {
+            throw problem("this is a pipe, not a file")
+        }
         // One byte more than is allowed shows that the file is too large.
         var bytes = [UInt8](repeating: 0, count: YAMLReader.bytesMax + 1)
         var count = 0

@@ -1,3 +1,4 @@
+import Glibc
 import Model
 import Testing
 
@@ -34,6 +35,15 @@ import Testing
         #expect {
             try BrokerSettings.load(path: folder)
         } throws: { "\($0)" == "\(folder): cannot read the file: Is a directory" }
+    }
+
+    @Test func `a pipe in place of a file is refused, and not waited for`() throws {
+        let path = "/tmp/martlet-settings-\(getpid()).yaml"
+        try #require(mkfifo(path, 0o600) == 0)
+        defer { unlink(path) }
+        #expect {
+            try ClientSettings.load(path: path)
+        } throws: { "\($0)" == "\(path): this is a pipe, not a file" }
     }
 
     @Test func `a daemon introduces itself by its settings`() throws {
