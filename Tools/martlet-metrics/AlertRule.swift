@@ -151,6 +151,24 @@ struct AlertRule {
             advice: "Other copies repair it. Replace the disk if it happens again."
         ),
         AlertRule(
+            name: "CertificateExpiresSoon",
+            severity: .warning,
+            patience: "10m",
+            expression: "floor(\(MetricName.certificateExpiry.text) / 86400) < 30",
+            summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has "
+                + "{{ $value }} days left",
+            advice: "martlet cert renew makes a new one; see martlet-security(7)."
+        ),
+        AlertRule(
+            name: "CertificateExpiresToday",
+            severity: .critical,
+            patience: "1m",
+            expression: "\(MetricName.certificateExpiry.text) < 86400",
+            summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires "
+                + "within a day, or has expired",
+            advice: "New connections fail after that. martlet cert renew makes a new one."
+        ),
+        AlertRule(
             name: "ProduceFails",
             severity: .warning,
             patience: "10m",

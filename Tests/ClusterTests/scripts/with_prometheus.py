@@ -15,6 +15,8 @@ import urllib.request
 
 BIN, METRICS, PORTS = pathlib.Path(sys.argv[1]), sys.argv[2], sys.argv[3:]
 PLACE = 'instance="a"'
+CERTIFICATE = f'martlet_certificate_expiry_seconds{{{PLACE},certificate="peer"}}'
+DAY = 86400
 
 
 def requests(result):
@@ -61,6 +63,8 @@ STATES = {
         "20m",
         {f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "0x10 1x60"},
     ),
+    "CertificateExpiresSoon": ("15m", {CERTIFICATE: f"{29 * DAY}-60x60"}),
+    "CertificateExpiresToday": ("15m", {CERTIFICATE: "300-60x60"}),
     "ProduceFails": ("20m", {requests("ok"): "0+60x60", requests("error"): "0+60x60"}),
 }
 
@@ -74,6 +78,7 @@ HEALTHY = {
     f"martlet_disk_state{{{PLACE}}}": "0x60",
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
     f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "1x60",
+    CERTIFICATE: f"{31 * DAY}-60x60",
     requests("ok"): "0+60x60",
     requests("error"): "0x60",
     syncs("0.5"): "0+60x60",
