@@ -6,7 +6,7 @@ import RecordBatch
 ///
 /// - Thread: one at a time; the calls block.
 public struct BackupReader {
-    /// So much is read at once; a larger batch is read alone.
+    /// Bytes that are read at once; a larger batch is read alone.
     private static let pieceBytes = 1 << 20
 
     private let name: String

@@ -9,7 +9,7 @@ import RecordBatch
 public struct BackupWriter: Sendable {
     /// The size at which a file is ended, 256 MiB: so much is lost when a run is broken off.
     public static let fileBytesMax: UInt64 = 256 << 20
-    /// So much is written at once.
+    /// Bytes that are written at once.
     private static let pieceBytes = 1 << 20
 
     private let folder: BackupFolder

@@ -11,8 +11,7 @@ import RaftLog
 import ServiceLifecycle
 import Settings
 
-/// What was found of the groups in a data directory at the start, as far as the controllers have to
-/// know.
+/// The state of a data directory's groups at the start, as far as the controllers need it.
 struct RecoveredGroups: Sendable {
     private(set) var count = 0
     /// Whether any of them may have lost entries.

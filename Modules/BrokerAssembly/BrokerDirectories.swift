@@ -9,7 +9,7 @@ import Synchronization
 
 /// The data directories of a broker, as a start has found them.
 struct BrokerDirectories: Sendable {
-    /// One that is open.
+    /// A data directory that is open.
     struct Opened: Sendable {
         let disk: DaemonDisk
         let log: LogDirectory

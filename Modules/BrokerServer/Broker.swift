@@ -300,7 +300,7 @@ extension Broker {
     /// wrong if anything is.
     public var statusLine: String { monitor.statusLine }
 
-    /// What speaks against stopping now, of the partitions of this shard.
+    /// The reasons not to stop now, for the partitions of this shard.
     var stopObstacle: StopObstacle { monitor.stopObstacle }
 
     /// Whether a partition of this shard has other members that need a majority.
@@ -331,8 +331,8 @@ extension Broker {
             ? .notLeaderOrFollower : .unknownTopicOrPartition
     }
 
-    /// What is said of a topic that this broker does not know: before it has heard a controller it
-    /// cannot tell, and clients ask again.
+    /// The error for a topic that this broker does not know. Before it has heard from a controller
+    /// it cannot be sure, so it lets clients try again.
     var unknownTopicError: KafkaError {
         metadata.isConfirmed ? .unknownTopicOrPartition : .leaderNotAvailable
     }

@@ -10,7 +10,7 @@ extension ClusterController {
 
     /// Answers with a plan; if asked to, it begins or ends the decommissioning of a broker before.
     ///
-    /// Whoever gets a plan carries it out by reassignments, a few at a time. A broker that is
+    /// The caller carries a plan out by reassignments, a few at a time. A broker that is
     /// decommissioned is emptied by `emptyLeavingBrokers`.
     func balanceCluster(
         _ request: ControllerBalanceClusterRequest

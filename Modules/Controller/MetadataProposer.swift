@@ -92,8 +92,8 @@ public struct RaftMetadataProposer: MetadataProposer {
         replica.propose(batch, .committed) { outcome in
             switch outcome {
             case .done(_, let index, _):
-                // So many entries were applied since then that the effects of this one are not kept
-                // any more.
+                // The effects of this entry may be gone already, if many entries were applied
+                // since.
                 completion(.success(stateMachine.effects(at: index) ?? []))
             case .notLeader, .uncopied: completion(.failure(.notLeader))
             case .refused(let reason): completion(.failure(.refused(reason)))

@@ -23,7 +23,7 @@ public final class MetadataStateMachine: StateMachine {
     /// The commands are in the payloads.
     public var wantsPayloadAtRecovery: Bool { true }
 
-    /// How many entries' effects are kept for those who proposed them; 4,096.
+    /// For how many entries the effects are kept, for their proposers to read; 4,096.
     static let effectsMax = 4096
 
     let store: MetadataStore

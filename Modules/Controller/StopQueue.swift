@@ -33,7 +33,7 @@ struct StopQueue {
 
     /// Who wants to stop.
     private var requests: [Int32: StopRequest] = [:]
-    /// Who was allowed to stop, and is still running or has not come back yet.
+    /// The daemons that were allowed to stop, and are still running or have not come back yet.
     private var going: [Int32: (run: SessionID, since: Duration)] = [:]
     /// When a daemon that was allowed to stop was last seen to be away.
     private var left = Duration.zero

@@ -103,7 +103,7 @@ extension ControllerDaemon {
         return controllers + (told ?? []).filter { !controllers.contains($0) }
     }
 
-    /// Nobody else can lead: there is no election timeout to wait for.
+    /// The only voter need not wait for an election timeout.
     func campaignIfAlone(_ manager: RaftManager) {
         guard let replica = manager.replica(.metadata),
             replica.configuration.voters == [replica.nodeID]

@@ -5,7 +5,7 @@ import Model
 import RaftHost
 import Synchronization
 
-/// What is told about this controller: to systemd, at `/health` and in metrics.
+/// The state of this controller, as systemd, `/health` and the metrics show it.
 final class ControllerStatus: Sendable {
     private let id: ControllerID
     private let store: MetadataStore

@@ -6,7 +6,7 @@
 public final class DaemonControl: Sendable {
     enum Event: Sendable {
         case stop(reason: String)
-        /// Nobody has to be waited for any more.
+        /// Stop at once, without waiting for other daemons.
         case stopNow
         case reload
         case reloaded(Result<String, DaemonFailure>)

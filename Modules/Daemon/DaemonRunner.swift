@@ -26,7 +26,7 @@ public struct DaemonRunner: Sendable {
     public var reload: (@Sendable () async throws -> String)?
     /// What follows "is ready" in the journal: who the daemon is, and how to reach it.
     public var introduction: String?
-    /// What speaks against a stop, in words for an operator; nil when nothing does.
+    /// Why the daemon should not stop now, in words for an operator; nil if it may.
     ///
     /// Asked again and again while the daemon waits, and serves on, before it stops.
     public var stopObstacle: (@Sendable () async -> String?)?

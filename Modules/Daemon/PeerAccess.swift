@@ -1,7 +1,7 @@
 public import Security
 public import Settings
 
-/// Who reaches a daemon's peer listener, as its settings say.
+/// The addresses that may connect to a daemon's peer listener, as its settings say.
 public struct PeerAccess: Equatable, Sendable {
     /// `peer_allow_list`: the addresses from which peers may connect.
     public let allowList: IPAllowList

@@ -55,7 +55,7 @@ public enum ProcessLimits {
         return String(decoding: bytes[..<count], as: UTF8.self)
     }
 
-    /// What there is too little of, in words for an operator; nil when there is enough.
+    /// Which limit is too low, in words for an operator; nil when all are high enough.
     static func shortage(openFiles: Int, threads: Int) -> String? {
         if openFiles < openFilesMin {
             return """

@@ -123,7 +123,7 @@ final class Supervisor: Sendable {
         if phase.isAnswering {
             report(look.stalled, now)
         } else {
-            // It may stand still for good reasons now; that is no sign that it has gone on.
+            // Standing still is allowed now, so earlier stalls are forgotten.
             state.withLock { $0.stalled = [] }
         }
         // Before the service is up there is nobody whose answer would be missed.

@@ -17,7 +17,7 @@ import TLS
 /// A daemon holds one of these and adds what is its own: a list of services.
 /// - Thread: any.
 public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
-    /// With what the daemon was started.
+    /// The settings that the daemon was started with.
     public let settings: RoleSettings
     /// What kind of daemon this is to others.
     public let role: SenderRole
@@ -41,7 +41,8 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
     public let progress = ProgressRegistry()
     private let stopPatience = StopPatience()
     private let start: DaemonStart<RoleSettings>
-    /// What is open to other daemons between two calls, if `peer_connections` is pooled.
+    /// The connections to other daemons that stay open between calls, if `peer_connections` is
+    /// pooled.
     private let connections = KeptConnections()
     /// The certificates that are in use.
     public let certificates: CertificateWatch
@@ -195,7 +196,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         )
     }
 
-    /// What speaks against a stop, from what the daemon sees and what the controllers know.
+    /// Why the daemon should not stop now, from its own view and the controllers' answer.
     ///
     /// - Parameters:
     ///   - own: What the daemon itself sees, in words for an operator.
@@ -255,7 +256,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
     }
 }
 
-/// What a daemon's peer listener answers, and what it asks of peers beforehand.
+/// The requests that a daemon's peer listener answers, and the checks that peers must pass first.
 public struct PeerRequests: Sendable {
     let table: [RequestConfig]
     let checks: PeerChecks

@@ -70,7 +70,7 @@ public struct RaftParts: Sendable {
         return true
     }
 
-    /// Adds up what the managers of all shards say; one whose event loop has ended says nothing.
+    /// Adds up a count over the managers of all shards; one whose event loop has ended counts as 0.
     private func sum(_ count: @escaping @Sendable (RaftManager) -> Int) async -> Int {
         var sum = 0
         for manager in managers {

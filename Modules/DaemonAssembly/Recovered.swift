@@ -1,7 +1,7 @@
 public import Daemon
 import Synchronization
 
-/// What a daemon has once its data directory is recovered, and lacks before.
+/// The parts of a daemon that exist only after its data directory is recovered.
 ///
 /// - Thread: any.
 public final class Recovered<Parts: Sendable>: Sendable {

@@ -1,6 +1,6 @@
 public import Model
 
-/// What every request says of itself, beside what it asks.
+/// The fields that all requests have in common.
 ///
 /// - Shape: fields of the request's own JSON object, next to the body's. `cluster_id` is the
 ///   empty string while the sender belongs to no cluster; `target_id` is -1 when the sender does

@@ -348,7 +348,7 @@ extension BrokerConnection {
         var request = ApiVersionsRequest()
         request.clientSoftwareName = "martlet"
         request.clientSoftwareVersion = "0.1"
-        // Who accepts connections and says nothing is no better than who accepts none.
+        // A broker that accepts the connection and stays silent counts as unreachable.
         let timeout = options.connectTimeout
         send(.apiVersions, version: version, timeout: timeout) { writer, version in
             request.write(to: &writer, version: version)

@@ -49,7 +49,8 @@ extension ClientCore {
         let waiters = refreshWaiters
         refreshWaiters = []
         describe(wantedTopics.sorted()) { [self] result in
-            // Whoever came meanwhile gets an answer of its own, but not in a tight circle.
+            // Callers that came meanwhile get a new answer, after a pause so that this is no busy
+            // loop.
             after(.milliseconds(10)) { [self] in
                 isRefreshing = false
                 if !refreshWaiters.isEmpty { refresh { _ in } }

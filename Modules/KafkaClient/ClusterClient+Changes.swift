@@ -14,7 +14,7 @@ public struct ChangeDescription: Equatable, Sendable {
     public var address: String?
     /// What was done, by Kafka's name.
     public var operation: String
-    /// With what, such as `Topic orders`.
+    /// The resource that was changed, such as `Topic orders`.
     public var resource: String
     /// A sentence for people.
     public var text: String

@@ -94,7 +94,7 @@ extension ClusterClient {
 }
 
 extension QuorumDescription {
-    /// Puts an answer into our words; nil if it says nothing.
+    /// Converts an answer; nil if it is empty.
     init?(_ response: DescribeQuorumResponse) {
         guard let partition = response.topics.first?.partitions.first else { return nil }
         var addresses: [Int32: Address] = [:]

@@ -47,7 +47,7 @@ extension ClusterClient {
 
     /// How many bytes each of these partitions has on a broker, as far as brokers tell.
     ///
-    /// Of several copies it is the largest one.
+    /// If a partition has several copies, the size is that of the largest one.
     public func sizes(of partitions: [PartitionName]) async -> [PartitionName: Int64] {
         await directories(of: partitions).reduce(into: [:]) { sizes, directory in
             sizes.merge(directory.copies, uniquingKeysWith: max)

@@ -21,7 +21,7 @@ public struct FeatureDescription: Equatable, Sendable {
 }
 
 extension ClusterClient {
-    /// What the cluster uses, as the broker knows it that is asked; nil if it does not tell.
+    /// The cluster's feature level as the asked broker knows it; nil if the broker does not tell.
     ///
     /// - Invariant: as it was when the connection was opened.
     public func features() async throws(KafkaClientError) -> FeatureDescription? {

@@ -22,8 +22,8 @@ public struct BrokerView: Sendable {
 extension ClusterClient {
     /// Asks every broker for topics, and believes each about the partitions that it leads.
     ///
-    /// One broker alone repeats what it heard of the others, which may be old. Who does not answer
-    /// here is left out.
+    /// What one broker knows of the others may be old, so each one is asked. Brokers that do not
+    /// answer are left out.
     ///
     /// - Parameter topics: their names; nil for all.
     public func survey(

@@ -2,8 +2,9 @@ import RecordBatch
 
 /// The last records of a copy, of which nobody knows whether the copying before has written them.
 ///
-/// Who copies remembers now and then how far he is. After a crash the copy has more than that: its
-/// records are compared with those of the source, so that none is copied twice.
+/// The position of a copy is saved only now and then, so after a crash the copy has more records
+/// than the position says. They are compared with those of the source, so that none is copied
+/// twice.
 ///
 /// - Invariant: a record of the source counts as copied only if an equal one is there, so that none
 ///   is lost, whoever else has written to the copy.

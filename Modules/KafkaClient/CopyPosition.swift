@@ -26,7 +26,7 @@ public struct CopyStart: Equatable, Sendable {
         /// One of the topics is another one than before, or has lost its end: everything that the
         /// source has is copied once more.
         case startedOver
-        /// So many offsets were deleted in the source before they were copied.
+        /// This number of offsets was deleted in the source before it was copied.
         case missed(Int64)
     }
 

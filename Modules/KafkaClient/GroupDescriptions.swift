@@ -6,8 +6,7 @@ public struct ListedGroup: Equatable, Sendable {
     public var name: String
     /// Kafka's word for where it stands: `Stable`, `Empty`, ...; empty if the broker is too old.
     public var state: String
-    /// What its members are to each other: `consumer`, `connect`, ...; empty for a group that only
-    /// keeps offsets.
+    /// The kind of group: `consumer`, `connect`, ...; empty for a group that only keeps offsets.
     public var protocolType: String
     /// The broker that coordinates it.
     public var coordinator: Int32

@@ -175,7 +175,8 @@ final class LoopConsumer {
                 }
             }
         }
-        // Brokers fill an answer in the order of the request: whoever got something is last now.
+        // Brokers fill an answer in the order of the request, so partitions that got records move
+        // to the end.
         if !served.isEmpty, served.count < positions.count {
             positions =
                 positions.filter { !served.contains($0.name) }

@@ -17,7 +17,7 @@ public struct OffsetMap: Equatable, Sendable {
         var count: Int64
     }
 
-    /// So many stretches are remembered; the oldest details go first.
+    /// The most stretches that are remembered; the oldest details go first.
     static let stretchesMax = 100
 
     private(set) var stretches: [Stretch] = []

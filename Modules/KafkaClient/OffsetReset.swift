@@ -2,7 +2,7 @@
 public enum OffsetTarget: Equatable, Sendable {
     /// A place in each partition.
     case position(OffsetPosition)
-    /// So many records further, or back, than now.
+    /// This number of records further than now, or back if it is negative.
     case shift(Int64)
     /// An offset for each partition.
     case offsets([PartitionName: Int64])

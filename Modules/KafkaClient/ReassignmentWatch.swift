@@ -1,6 +1,7 @@
 /// Watches a move of a partition's copies until it is over, or cannot go on for now.
 ///
-/// A function of what it is shown: whoever owns it asks the cluster, several times a second.
+/// It asks nobody itself: its owner polls the cluster several times a second and passes the results
+/// in.
 public struct ReassignmentWatch {
     /// How far the move has come.
     public enum State: Equatable, Sendable {
@@ -24,9 +25,10 @@ public struct ReassignmentWatch {
     private var unclearLooks = 0
     private var looksWithoutLeader = 0
 
-    /// So many looks in turn show that a move that is not listed was overruled.
+    /// A move that is not listed in this many polls in a row was replaced by another one.
     static let unclearLooksMax = 25
-    /// So many surveys in turn show that a partition has lost its leader, and is not just electing.
+    /// A partition without a leader in this many surveys in a row has lost it, and is not just
+    /// electing.
     static let looksWithoutLeaderMax = 3
 
     /// Begins to watch a move that was ordered.

@@ -63,7 +63,7 @@ extension DaemonSettings {
 }
 
 extension BrokerSettings: DaemonSettings {
-    /// The first data directory; whoever sets it leaves the broker no other.
+    /// The first data directory; setting it removes all others.
     public var dataDirectory: String {
         get { dataDirectories[0] }
         set { dataDirectories = [newValue] }

@@ -40,7 +40,7 @@ public enum Terminal {
     ///
     /// For commands that have `--yes`: where nobody can answer, it is named.
     public static func confirm(_ question: String) -> Bool {
-        // What is asked about stands in stdout's buffer, unless that is a terminal.
+        // The text that the question is about may still be in stdout's buffer.
         fflush(nil)
         write("\(question) [y/N] ", to: STDERR_FILENO)
         guard let answer = readLine()?.lowercased() else {
@@ -54,7 +54,7 @@ public enum Terminal {
     ///
     /// What is piped in stays unread.
     public static func password(_ question: String) -> String? {
-        // Who does not see the question, such as a shell that completes a word, is not asked.
+        // Without a terminal nobody would see the question, as when a shell completes a word.
         guard isatty(STDERR_FILENO) == 1 else { return nil }
         let terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)
         guard terminal >= 0 else { return nil }

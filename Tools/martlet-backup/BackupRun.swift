@@ -17,7 +17,7 @@ final class BackupRun: Sendable {
         var bytes = 0
     }
 
-    /// So many partitions are read at once: each has a file open.
+    /// How many partitions are read at once; each has a file open.
     private static let partitionsAtOnce = 32
 
     private let client: ClusterClient
@@ -168,7 +168,7 @@ final class BackupRun: Sendable {
                     isCommittedOnly: true
                 ) { [self] in try take($0) }
             } catch {
-                // What is there is good, unless it is the disk that has failed.
+                // The files written so far are valid, unless the disk has failed.
                 if error is KafkaClientError { try endFiles(wholeUpTo: [:]) }
                 throw error
             }

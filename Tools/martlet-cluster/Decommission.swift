@@ -96,10 +96,10 @@ struct Decommission: ToolCommand {
         }
     }
 
-    /// So many looks are enough for the removal of an empty broker; 10 s.
+    /// How often to poll for the removal of an empty broker; 10 s in all.
     private static let removalLooksMax = 20
 
-    /// So many looks without a change show that nothing moves; 5 s.
+    /// After this many polls without a change, nothing moves any more; 5 s in all.
     private static let idleLooksMax = 10
 
     /// How many partitions are named for each reason.

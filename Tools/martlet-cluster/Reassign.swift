@@ -129,7 +129,7 @@ struct Reassign: ToolCommand {
     ) async throws -> [(partition: PartitionName, brokers: [Int32]?)] {
         if let partition { return [(PartitionName(topic, partition), target)] }
         guard let target else {
-            // What is not under way cannot be cancelled, and need not be.
+            // Only moves that are under way are cancelled.
             let names = try await client.reassignments().map(\.partition)
             return names.filter { $0.topic == topic }.map { ($0, nil) }
         }

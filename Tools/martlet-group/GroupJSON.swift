@@ -38,7 +38,7 @@ struct GroupInDetail: Encodable {
         var client: String
         var host: String
         var partitions: Int
-        /// Of its partitions together, as far as known; absent if none is.
+        /// The sum over its partitions whose lag is known; absent if there is none.
         var lag: Int64?
     }
 
@@ -47,7 +47,7 @@ struct GroupInDetail: Encodable {
     var protocolType: String
     var assignor: String
     var coordinator: Int32
-    /// Of all partitions together, as far as known; absent if none is.
+    /// The sum over all partitions whose lag is known; absent if there is none.
     var lag: Int64?
     var partitions: [Partition]
     var members: [Member]

@@ -37,7 +37,7 @@ struct DashboardJSON: Encodable {
         var datasource: Source?
         var fieldConfig: Field?
         var targets: [Query]?
-        /// Of a row: whether its panels are hidden, and which they are.
+        /// For a row: whether its panels are hidden, and which they are.
         var collapsed: Bool?
         var panels: [Panel]?
     }

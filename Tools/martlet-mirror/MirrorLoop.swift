@@ -154,7 +154,7 @@ struct MirrorLoop {
             for (name, progress) in session.progress {
                 positions[name] = CopyPosition(progress, topics: found.ids[name.topic] ?? [])
             }
-            // Nobody knows which notes were written.
+            // It is unknown which positions were saved.
             noted = [:]
             if let failure = session.failure { throw failure }
             throw error

@@ -12,7 +12,7 @@ final class TopicRestore: Sendable {
         var recordCount = 0
     }
 
-    /// So many partitions are written at once.
+    /// How many partitions are written at once.
     private static let partitionsAtOnce = 8
 
     private let topic: BackupManifest.Topic

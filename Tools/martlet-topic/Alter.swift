@@ -146,7 +146,7 @@ struct Alter: ToolCommand {
         do throws(KafkaClientError) {
             known = try await client.configs(ofTopic: topic)
         } catch {
-            // Of a topic that does not exist, the change itself says what is wrong.
+            // If the topic does not exist, the change itself reports that.
             if error.isUnreachable { throw error }
             return
         }

@@ -26,7 +26,7 @@ struct DescribedTopic: Encodable {
         var replicas: [Int32]
         var inSync: [Int32]
         var offline: [Int32]
-        /// Of one copy, in bytes.
+        /// The size of one copy, in bytes.
         var size: Int64?
         var error: String?
         /// Only with `--disks`.

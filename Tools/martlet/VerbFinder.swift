@@ -1,6 +1,6 @@
 import Glibc
 
-/// Finds the executables that are verbs: whoever puts one there has added a verb.
+/// Finds the executables that are verbs. To add a verb, put an executable into one of the folders.
 struct VerbFinder {
     /// Where to look; the first place wins.
     let folders: [String]

@@ -20,8 +20,8 @@ import WhyVerb
 
 /// All verbs of `martlet` in one executable, which does what its name says.
 ///
-/// Most of a verb is what all of them need. So this one is installed, and `martlet-topic` and the
-/// others are links to it; whoever adds a verb of his own needs to know nothing of it.
+/// The verbs share most of their code. So only this executable is installed, and `martlet-topic`
+/// and the others are links to it. A verb of a third party is still an executable of its own.
 @main
 enum Main {
     static let verbs = [

@@ -7,8 +7,8 @@ import NIOCore
 /// This broker's copy of the cluster's metadata, and who leads which group.
 ///
 /// - Thread: the broker's event loop.
-/// What a broker has read from its own disk is a beginning: it may lack what was made since. Until
-/// the controllers have been heard, nothing that is missing may be denied.
+/// The copy from the broker's own disk may be out of date. Until the controllers have answered, the
+/// broker must not tell clients that something does not exist.
 /// - Invariant: `version` never falls. A push whose predecessor is missing changes nothing but the
 ///   leaders; the broker pulls what lies between.
 final class MetadataCache {
@@ -148,14 +148,15 @@ extension MetadataCache {
         )
     }
 
-    /// A replica of this broker has another leader: whoever waits for one looks again.
+    /// A replica of this broker has a new leader: requests that wait for a leader are checked
+    /// again.
     func replicaChanged() {
         scheduleCheck()
     }
 
     /// Ends the waits whose time is over; called at every tick.
     func expireWaits(at now: NIODeadline) {
-        // That a leader answers again is no change of the metadata: it is found only by looking.
+        // The metadata do not change when a leader answers again, so this has to be polled.
         scheduleCheck()
         guard waits.contains(where: { $0.deadline <= now }) else { return }
         let expired = waits.filter { $0.deadline <= now }

@@ -3,7 +3,7 @@ import Metadata
 import Model
 import RecordBatch
 
-/// What a broker's metadata journal consists of: all metadata, or one command that changes them.
+/// One record of a broker's metadata journal: all metadata, or one command that changes them.
 ///
 /// - Shape: CRC-32C 4 (of all that follows), text bytes 4, kind 4, version before 8, version after
 ///   8, text; little endian. The text is JSON as the controllers wrote it.

@@ -145,7 +145,7 @@ public final class MetadataJournal {
             isFailing = false
         case .failure(let error):
             if !isFailing { BrokerLogLines.metadataCopyNotWritten("\(error)", logger) }
-            // Nobody knows what the file holds now: a new one takes its place.
+            // The file's content is unknown now, so a new file replaces it.
             ending = nil
             isFailing = true
             endFlushes()

@@ -7,7 +7,7 @@ import Model
 import NIOCore
 import Synchronization
 
-/// So many topics may be created for clients in a second, and therefore by one request.
+/// Limits how many topics are created automatically per second, and so per request.
 struct CreationBudget {
     let perSecond: Int
     private var taken = 0

@@ -95,7 +95,7 @@ extension ClassicGroup {
         return true
     }
 
-    /// Forgets every share and tells those who wait for one.
+    /// Clears all assignments, and answers the members that wait for theirs with an error.
     mutating func resetAssignments(_ error: KafkaError) {
         for member in members.indices {
             members[member].assignment = []
@@ -180,7 +180,7 @@ extension ClassicGroup {
         return nil
     }
 
-    /// Stores what the leader decided; nobody learns of it before it is committed.
+    /// Stores the assignments of the group's leader; members get them only when they are committed.
     private mutating func share(_ request: SyncRequest) {
         let isStoring = storing.contains { $0.purpose == .assignment(generation: generation) }
         guard !isStoring else { return }

@@ -46,7 +46,7 @@ struct ClassicGroup: Sendable {
     var leader: String?
     var members: [ClassicGroupMember] = []
     var pending: [PendingMember] = []
-    /// While preparing: when to go on without those who have not joined.
+    /// While preparing: when to go on without the members that have not joined.
     var rebalanceDeadline: NIODeadline?
     var initialDelay: InitialDelay?
     /// When members that never asked for their assignment are thrown out.

@@ -155,7 +155,7 @@ struct StoredGroups: Equatable, Sendable {
 /// Says whether a topic is deleted, as the metadata of one moment have it.
 typealias IsTopicDeleted = @Sendable (TopicStamp) -> Bool
 
-/// What a group has committed, but for topics that are gone.
+/// The committed offsets of a group, without those of deleted topics.
 ///
 /// It looks only at what is asked for, since a group may have committed 100,000 offsets.
 struct CommittedOffsets: Sendable {

@@ -1,7 +1,6 @@
 import Model
 
-/// What a client may do with a thing, as answers tell it: the bits of the operations that there are
-/// for such a thing.
+/// The operations that a client may do on a resource, as the bit field of Kafka's responses.
 ///
 /// - Source: Kafka's `AclEntry.supportedOperations`.
 enum AuthorizedOperations {

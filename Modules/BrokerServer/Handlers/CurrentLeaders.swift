@@ -2,8 +2,8 @@ import KafkaProtocol
 import Metadata
 import Model
 
-/// Who leads the partitions that a client has asked in the wrong place, so that it can go there at
-/// once (KIP-951).
+/// The current leaders of partitions that a client asked the wrong broker for, so that it can go to
+/// them at once (KIP-951).
 struct CurrentLeaders {
     struct Leader: Equatable {
         let broker: BrokerID
@@ -35,7 +35,7 @@ struct CurrentLeaders {
         _ reachable: BrokersAtListener
     ) {
         let place = Place(topic: item.topic.name, partition: item.partitionID)
-        // Who only believes in an older epoch is right here; nobody else is sent back.
+        // A client whose only fault is an old leader epoch may be sent back to this broker.
         let mayBeHere = item.error == .fencedLeaderEpoch
         guard let group = broker.metadata.partition(place.topic, place.partition)?.group,
             let (node, term) = broker.leaders.leader(of: group),

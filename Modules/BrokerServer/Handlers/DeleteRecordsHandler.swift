@@ -87,7 +87,7 @@ final class PendingDeleteRecords {
     private var isStarted = false
     private var deadline: Scheduled<Void>?
 
-    /// Nobody waits longer, whatever is asked for; milliseconds.
+    /// The longest wait, whatever the request asks for; milliseconds.
     private static let timeoutMax: Int32 = 60_000
 
     init(_ broker: Broker, _ request: KafkaRequest, _ body: DeleteRecordsRequest) {

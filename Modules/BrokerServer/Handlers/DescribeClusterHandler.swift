@@ -16,7 +16,8 @@ enum DescribeClusterHandler {
         let known = request.brokers(of: broker)
         var response = DescribeClusterResponse()
         guard body.endpointType == brokers else {
-            // Controllers have no listener for clients: whoever asks for one must not get brokers.
+            // Controllers have no listener for clients. A client that asks for them must not get
+            // the brokers instead.
             let isKnown = body.endpointType == controllers
             let error = isKnown ? KafkaError.mismatchedEndpointType : .unsupportedEndpointType
             response.errorCode = error.rawValue
@@ -42,7 +43,8 @@ enum DescribeClusterHandler {
         response.clusterAuthorizedOperations =
             body.includeClusterAuthorizedOperations
             ? AuthorizedOperations.cluster(request.access) : AuthorizedOperations.unasked
-        // Every client may find the brokers; how they are is for those who look after them.
+        // Every client may list the brokers; only clients that may describe the cluster see their
+        // health.
         let seesCluster = request.access.sees(.cluster)
         response.isPartial = !seesCluster || !seesAllTopics(broker, request.access)
         guard seesCluster else {

@@ -5,7 +5,7 @@ import Model
 /// DescribeTopicPartitions: topics in the order of their names, a limited number of partitions at a
 /// time (KIP-966).
 ///
-/// What has no room is named by a cursor, with which the client asks on.
+/// If not all partitions fit into the answer, a cursor tells the client where to continue.
 enum DescribeTopicPartitionsHandler {
     /// The most partitions of an answer, as in Kafka.
     static let partitionsMax = 2_000

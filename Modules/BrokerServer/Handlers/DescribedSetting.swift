@@ -51,7 +51,8 @@ extension Broker {
         let defaults = isInternal ? .defaults : metadata.cluster.topicDefaults
         return TopicConfig.all.map { config in
             let shared = BrokerConfig.default(of: config)?.name ?? config.name
-            // What is in force is told, not what was once asked for.
+            // The answer shows the value that is in effect, which may differ from the one that was
+            // set.
             let set = own[config.name].flatMap { !isInternal && config.isIdle($0) ? nil : $0 }
             var setting = DescribedSetting(
                 config.name,

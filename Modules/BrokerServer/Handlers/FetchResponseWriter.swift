@@ -13,7 +13,7 @@ struct FetchResponseWriter {
     private let version: Int16
     private var parts: [ByteBuffer] = []
     private var hasError = false
-    /// Who leads the partitions that the client has asked in the wrong place.
+    /// The current leaders of partitions that the client asked the wrong broker for.
     private var leaders = CurrentLeaders()
 
     /// Batches below this size are copied: a copy is cheaper than two more pieces to send.

@@ -46,7 +46,7 @@ final class FetchSession {
 
     /// The most partitions of one session: each fetch looks at all of them.
     static let partitionsMax = 10_000
-    /// What a partition takes in memory, with a long name; bytes.
+    /// The memory that a partition with a long name takes; bytes.
     ///
     /// An eighth of the memory of clients may go to sessions.
     private static let partitionBytes = 512
@@ -175,7 +175,7 @@ final class FetchSession {
         order.lazy.map { [entries] in (entries[$0].wanted, entries[$0].topic) }
     }
 
-    /// Of what was found, in the order of `wanted`, what the client does not know yet.
+    /// The items, given in the order of `wanted`, that have something new for the client.
     func news(of items: [FetchItem]) -> [FetchItem] {
         precondition(items.count == order.count, "\(items.count) answers for \(order.count)")
         var (news, filled, others): ([FetchItem], [Int], [Int]) = ([], [], [])

@@ -95,7 +95,7 @@ enum ListOffsetsHandler {
             return answer(.failed(version >= 5 ? .offsetNotAvailable : .leaderNotAvailable))
         }
         let answerStable = { (finding: Finding) in
-            // Nobody knows yet whether the record will count.
+            // The record's transaction is still open, so it may yet be aborted.
             if readsCommitted, case .found(let offset, _, _) = finding,
                 offset >= partition.lastStableOffset.rawValue
             {

@@ -21,7 +21,7 @@ enum MetadataHandler {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         var body = try MetadataRequest(reading: &reader, version: request.version)
-        // With an id, the name says nothing: the Java client sends an empty one along.
+        // With an id, the name is ignored: the Java client sends an empty name along with it.
         for place in (body.topics ?? []).indices where body.topics?[place].topicId != .zero {
             body.topics?[place].name = nil
         }
@@ -60,7 +60,7 @@ enum MetadataHandler {
         request.answer { response.write(to: &$0, version: request.version) }
     }
 
-    /// What is left of a time to wait, which the parts of a long request share.
+    /// The time left to wait; all parts of a long request share one deadline.
     private static func rest(of time: TimeAmount, _ request: KafkaRequest) -> TimeAmount {
         request.part == nil ? time : time - (.now() - request.arrival)
     }
@@ -214,7 +214,7 @@ enum MetadataHandler {
                 return unknown(name, isValid ? error : .invalidTopicException)
             }
             let id = TopicID(topic.topicId)
-            // One that the client may not see is as unknown as one that does not exist.
+            // A topic that the client may not see is treated like one that does not exist.
             if let info = broker.metadata.topic(id),
                 request.allows(.describe, .topic(info.name.text))
             {
@@ -252,7 +252,7 @@ enum MetadataHandler {
         return answer
     }
 
-    /// What is told of a partition to those who know these brokers.
+    /// Describes a partition for a client that knows these brokers.
     static func describe(
         _ partition: PartitionInfo,
         _ broker: Broker,

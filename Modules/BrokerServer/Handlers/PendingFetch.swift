@@ -12,7 +12,7 @@ import Telemetry
 /// - Invariant: partitions are filled in the request's order. The first partition with data gives
 ///   at least one whole batch whatever the limits; later ones give what fits.
 final class PendingFetch: WaitingFetch {
-    /// Who gets what is found.
+    /// The receiver of the fetched records.
     enum Asker {
         /// A client of this event loop, perhaps with a session.
         case client(KafkaRequest, FetchSession?)
@@ -31,7 +31,7 @@ final class PendingFetch: WaitingFetch {
     private var isHurried = false
     /// What all items hold.
     private var bytes = 0
-    /// Of these, what came from disk.
+    /// The part of these bytes that was read from disk.
     private var coldBytes = 0
 
     init(
@@ -197,7 +197,7 @@ extension PendingFetch {
         unpark()
         switch asker {
         case .client(let request, _): request.answerNothing()
-        // Nobody looks at it any more.
+        // The result is no longer needed.
         case .shard(let take): take([])
         }
     }

@@ -12,8 +12,8 @@ enum QuorumHandlers {
 
     /// Lets a controller belong to the controllers.
     ///
-    /// One that is back without its data is taken for the one that it was, as long as that one does
-    /// not run any more. `timeoutMs` 0 waits for nothing: the change goes on by itself.
+    /// A controller that is back without its data replaces its former self, if that no longer runs.
+    /// With `timeoutMs` 0 the answer comes at once, and the change goes on in the background.
     static func add(
         _ broker: Broker,
         _ request: KafkaRequest,

@@ -81,7 +81,7 @@ final class RecordInspector {
         self.turnTimeMax = turnTimeMax
     }
 
-    /// What becomes of a batch, if it costs little to look into and has to wait for no other.
+    /// Inspects a batch at once, if that is cheap and no earlier batch is still waiting.
     ///
     /// - Parameter connection: tells connections apart; it may be on another event loop.
     func inspectAtOnce(_ batch: Batch, of connection: ObjectIdentifier) -> Inspected? {
@@ -94,8 +94,8 @@ final class RecordInspector {
 
     /// Calls back with what becomes of a batch, perhaps before this returns.
     ///
-    /// Who gets a recompressed batch calls `release` with its size once that is no longer in memory
-    /// for its client's sake.
+    /// The receiver of a recompressed batch calls `release` with its size when the batch no longer
+    /// counts as memory of its client.
     func inspect(
         _ batch: Batch,
         of connection: ObjectIdentifier,

@@ -7,7 +7,7 @@ import RecordBatch
 
 /// Why a batch is refused, in Kafka's terms.
 struct ProduceRefusal: Error, Equatable {
-    /// So many records are named; a short compressed batch may have millions.
+    /// The most records that an error names; a short compressed batch may have millions.
     static let recordsMax = 100
 
     var error: KafkaError
@@ -43,7 +43,7 @@ struct AdmittedBatch: Sendable {
     var maxTimestamp: Int64?
 }
 
-/// What the records inside a batch must be before it enters the log, and what becomes of them.
+/// The rules that the records of a batch must follow to enter the log, and how they are changed.
 ///
 /// - Thread: any; a value.
 /// - Source: Kafka's `LogValidator`.
@@ -79,7 +79,7 @@ struct RecordRules: Equatable, Sendable {
     init(_ configs: TopicConfigs, messageBytesMax: Int) {
         self.messageBytesMax = messageBytesMax
         decompressedBytesMax = max(messageBytesMax, Self.decompressedBytesLeast)
-        // Of thousands of topics, most have none, and all are looked at whenever one changes.
+        // Most topics have no settings, and this runs for all topics whenever one changes.
         guard !configs.entries.isEmpty else { return }
         needsKeys = configs.isCompacted
         usesAppendTime = configs.usesAppendTime
@@ -184,7 +184,7 @@ struct RecordRules: Equatable, Sendable {
                 if refusal == nil { refusal = flaw } else { refusal?.add(flaw) }
             }
             if let refusal { return .failure(refusal) }
-            // Kafka sets it, too: whoever looks for a time finds batches by it.
+            // Kafka sets it, too: a search by time uses it to find the batch.
             let isRight = maxTimestamp == header.maxTimestamp
             return .success(AdmittedBatch(maxTimestamp: isRight ? nil : maxTimestamp))
         } catch {

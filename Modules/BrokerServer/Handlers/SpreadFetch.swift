@@ -44,7 +44,8 @@ final class SpreadFetch: WaitingFetch {
     private var bytesMax = 0
     private var shareMax = 0
     private var missing = 0
-    /// What was found and is counted as held by clients, until it is an answer or dropped.
+    /// The bytes found so far; they count as the client's memory until they are answered or
+    /// dropped.
     private var heldBytes = 0
     /// What all have found when they were asked before.
     private var bytesBefore = 0

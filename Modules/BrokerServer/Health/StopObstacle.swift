@@ -10,7 +10,7 @@ struct StopObstacle: Sendable {
     /// The first few.
     var names: [String] = []
     var count = 0
-    /// Who is away, so that this broker is needed.
+    /// The brokers that are offline, which is why this broker is needed.
     var away: Set<BrokerID> = []
     /// Whether members change.
     var isChanging = false
@@ -41,12 +41,12 @@ struct StopObstacle: Sendable {
 }
 
 extension HealthMonitor {
-    /// What speaks against stopping now, of the partitions of this shard.
+    /// The reasons not to stop now, for the partitions of this shard.
     ///
-    /// That is a partition whose live replicas would lose the quorum that they have now, and would
-    /// keep it if those who are away were back. Who lives is known from the metadata, and where
-    /// the leader is here, from it too. A partition whose members are just changing is waited for,
-    /// too, where the old ones have no majority without this broker.
+    /// A partition is such a reason if it has a quorum now, would lose it without this broker, and
+    /// would keep it if its offline replicas were back. The metadata say which replicas are online,
+    /// and so does the leader if it is here. A partition whose members are changing is also a
+    /// reason if the old members have no majority without this broker.
     var stopObstacle: StopObstacle {
         shard.eventLoop.preconditionInEventLoop()
         var obstacle = StopObstacle()

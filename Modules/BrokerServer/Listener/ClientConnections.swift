@@ -128,7 +128,7 @@ final class ClientConnections {
         metrics.clientMemory.set(memory.held)
     }
 
-    /// Ends what fetches wait for: who may read has changed, and their clients ask again.
+    /// Answers all waiting fetches because the rights have changed; their clients will ask again.
     func endWaits() {
         for connection in Array(connections.values) { connection.parkedFetch?.hurry() }
     }

@@ -34,7 +34,8 @@ final class ClientMemory {
     private let counts: SharedLimits
     /// What the connections of all event loops hold, in bytes.
     var held: Int { counts.clientBytes.load(ordering: .relaxed) + untold }
-    /// Of these, what the other event loops do not know of yet; below 0 if less is held here.
+    /// The part of these bytes that the other event loops do not know of yet; negative if less is
+    /// held here than they think.
     private var untold = 0
     /// They hear of so much at once, and with each tick of the rest: every request changes what is
     /// held, and they would wait for each other each time.
@@ -158,7 +159,7 @@ extension ClientMemory {
         if connection === favored { favored = nil }
     }
 
-    /// Favors one of those who wait; called at every tick.
+    /// Gives priority to one of the waiting connections; called at every tick.
     func tick(_ now: NIODeadline) {
         if let favored, max(favored.lastActivity, favoredSince) + silenceMax < now {
             self.favored = nil

@@ -5,15 +5,15 @@ import Synchronization
 
 /// What clients that share a quota have used of it, on all event loops together.
 ///
-/// The quota comes in evenly. What was used is paid from it, and what is not paid yet is what they
-/// have to wait for. So all that has to be kept is the time at which everything will be paid.
+/// The quota is earned at a steady rate. Clients that have used more than was earned wait until the
+/// rate has made up for it. So the only state is the time at which that will be.
 ///
 /// - Thread: any.
 final class QuotaBucket: Sendable {
     /// For so long a quota that is not used is kept, as Kafka does with its defaults; seconds.
     static let windowSeconds = 10
     private static let window = Int64(windowSeconds) * 1_000_000_000
-    /// Nobody has to wait longer; a day, in nanoseconds.
+    /// The longest wait: a day, in nanoseconds.
     private static let waitMax: Int64 = 86_400_000_000_000
 
     /// What comes in within a second; above 0.
@@ -73,7 +73,8 @@ struct QuotaBuckets {
         if let bucket = buckets[key] { return bucket }
         let isFull = buckets.count >= Self.countMax
         if isFull ? now >= tidyTime : buckets.count >= tidyCount { tidy(at: now) }
-        // Of the time of one event loop, 100 per cent are a second in each second.
+        // The quota of request time is in per cent of one event loop: 100 means one second per
+        // second.
         let bucket = QuotaBucket(rate: key.kind == .request ? key.limit * 1e7 : key.limit)
         if buckets.count < Self.countMax { buckets[key] = bucket }
         return bucket

@@ -4,17 +4,16 @@ import NIOCore
 
 /// Answers requests that name more than one turn of the loop should look at.
 ///
-/// Such a request is cut into parts, which the handlers answer like any other request: one begins,
-/// then the loop looks after everybody else, then the next one begins. What takes long and needs no
-/// broker, such as cutting, joining and encoding, is done on a thread of its own.
+/// Such a request is cut into parts, which the handlers answer like any other request. Between two
+/// parts the event loop serves other clients. Slow work that needs no broker, such as cutting,
+/// joining and encoding, is done on a thread of its own.
 ///
 /// A part begins only while there is memory for its answer. However little there is, one request
 /// after the other goes on, so that all of them end and give back what they hold.
 ///
 /// - Thread: the broker's event loop.
 final class LongRequests {
-    /// The most that a handler gets to see at a time, for an API that says nothing else: elements
-    /// of all arrays of a request together.
+    /// The default limit for one part: the elements of all arrays of the request together.
     static let itemsMax = 1_000
     /// The same for a part, and a limit for all handlers: what belongs to one topic or group cannot
     /// always be cut.
@@ -95,7 +94,7 @@ final class LongRequests {
         let left = ready.filter { $0.isAbandoned }
         ready.removeAll { $0.isAbandoned }
         for long in left { long.end() }
-        // Whoever holds the memory: nobody waits for ever.
+        // The next part begins even if memory is short, so that no request waits for ever.
         if partsUnderWay == 0 { beginNext() }
     }
 
@@ -203,7 +202,7 @@ final class LongRequest {
         requests.partEnded()
         guard !isEnded else { return }
         if var response {
-            // Of the whole answer there is one size and one header.
+            // The joined answer has only one size and one header.
             response.head.moveReaderIndex(forwardBy: request.startResponse().count)
             for piece in response.tail { response.head.writeImmutableBuffer(piece) }
             answers[place] = response.head

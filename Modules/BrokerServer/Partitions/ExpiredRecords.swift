@@ -31,7 +31,7 @@ struct ExpiredRecords {
         parts[group]?.bytes = known.bytes &+ part.bytes
     }
 
-    /// What a line is to tell now, the largest part first; empty if it is not time for one.
+    /// The content of the next log line, the largest part first; empty if no line is due.
     ///
     /// - Parameter now: Unix milliseconds.
     mutating func take(now: Int64) -> [Part] {

@@ -19,7 +19,7 @@ struct LogHistory: Equatable, Sendable {
         var maxTimestamp: Int64
         /// When it ended, by the clock of the leader of that moment.
         ///
-        /// Of the open one, when it began. Unix milliseconds, -1 if nobody knows.
+        /// For the open segment, the time when it began. Unix milliseconds, -1 if unknown.
         var time: Int64
 
         /// The time of its newest record: a timestamp that lies in the future counts for no more

@@ -54,7 +54,8 @@ final class LogUpkeep {
 
     /// Notes what retention has deleted, to tell of it later.
     ///
-    /// The records of consumer groups go as soon as a state holds what they say: that is no news.
+    /// Records of consumer groups are deleted as soon as a saved state contains them. That is
+    /// normal and is not logged.
     func noteExpired(_ partition: Partition, _ bytes: UInt64) {
         guard !partition.keepsState else { return }
         let part = ExpiredRecords.Part(

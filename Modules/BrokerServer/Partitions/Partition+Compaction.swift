@@ -73,7 +73,8 @@ extension Partition {
         let plan = BatchCleaner.Plan(
             start: history.start,
             end: end,
-            // Of a beginning that was copied the keys have to be learnt as well.
+            // If the start of the log was copied from another replica, its keys have to be read as
+            // well.
             keysMax: keysMax,
             deleteRetention: compaction.deleteRetention,
             now: now,

@@ -115,8 +115,8 @@ extension Partition {
 
     /// Notes that a read of the log has failed, and says what clients are told.
     ///
-    /// A damaged batch that others have is back soon: the client tries again. Of one that has no
-    /// other copy it must know, so that it can go on behind it.
+    /// If other replicas have the damaged batch, it is repaired soon and the client tries again. If
+    /// not, the client is told, so that it can skip the batch.
     ///
     /// - Parameter offset: what was to be read; it may have been forgotten meanwhile.
     func readFailed(_ error: RaftLogError, at offset: Offset? = nil) -> KafkaError {

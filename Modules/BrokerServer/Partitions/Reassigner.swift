@@ -8,8 +8,8 @@ import RaftLog
 
 /// Takes the groups that are led here to the members that the metadata want, step by step.
 ///
-/// What is to be done is `ReassignmentStep.next`, asked again whenever something has changed and
-/// ten times a second; what is kept here beside it is lost with the leadership, and may be.
+/// `ReassignmentStep.next` decides what to do; it is asked after each change and ten times a
+/// second. The state here is lost with the leadership, which does no harm.
 /// - Thread: the broker's event loop.
 final class Reassigner {
     private struct Work {
@@ -35,8 +35,9 @@ final class Reassigner {
 
     /// Ticks until every replica has heard of new members.
     ///
-    /// An entry's commit goes out with the next heartbeat. Who does not know of its vote yet cannot
-    /// take the leadership over, and the group would stand still until the attempt is given up.
+    /// An entry's commit goes out with the next heartbeat. A member that does not yet know that it
+    /// is a voter cannot take over the leadership, and the group would stand still until the
+    /// transfer times out.
     private static let newsTicks: UInt64 = 3
 
     /// How many groups that are led by this broker fill learners at the same time; each shard has

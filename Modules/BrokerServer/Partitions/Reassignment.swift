@@ -12,10 +12,10 @@ struct ReassigningGroup {
     var accepted: MetadataVersion
     /// Whether an entry that was proposed after these members came into force is committed.
     ///
-    /// A majority of them has it, and with it the news that they are in force: whoever of them is
-    /// left can elect a leader without asking those who have gone.
+    /// A majority of the members knows that the new configuration is committed, so they can elect a
+    /// leader without the removed members.
     var isSettled: Bool
-    /// The log's end a while ago, at most a second: who has reached it has caught up.
+    /// The log's end at most a second ago; a member that has reached it has caught up.
     ///
     /// - Source: Raft thesis 4.2.1: a last round of replication shorter than an election timeout.
     var mark: LogIndex

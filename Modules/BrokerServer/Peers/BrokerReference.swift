@@ -101,7 +101,7 @@ extension BrokerReference {
         }
     }
 
-    /// What speaks against stopping now, for an operator; nil when nothing does.
+    /// Why the broker should not stop now, in words for an operator; nil if it may.
     public var stopObstacle: String? {
         get async {
             let obstacles = (try? await all { $0.stopObstacle }) ?? []

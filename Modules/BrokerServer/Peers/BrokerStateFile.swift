@@ -24,8 +24,8 @@ public final class BrokerStateFile: ControllerEpochStore {
         public var controllerEpoch: UInt64 = 0
         /// Where the controllers were when they last said so; nil before that.
         public var controllers: [Controller]?
-        /// What a start had found that the controllers refused as an older copy, as in
-        /// `LogAge.found`; nil if they have let the broker in since.
+        /// The `LogAge.found` of a start that the controllers refused as an older copy; nil if they
+        /// have accepted the broker since.
         public var refusedLog: UInt64?
         /// The last acceptance of an older copy with which they have let it in; see
         /// ``AcceptedCopies``.

@@ -34,9 +34,9 @@ extension Shard {
 
     /// Which of two replicas of a group is to run.
     ///
-    /// A sound one before a damaged one, and one that the metadata know before another. Of two that
-    /// they know the later one was to replace the earlier one, which has more entries. If they know
-    /// neither, the later one has replaced the earlier one.
+    /// A sound replica is better than a damaged one, and one that the metadata know is better than
+    /// one they do not. If they know both, the later one was to replace the earlier one, which has
+    /// more entries. If they know neither, the later one has replaced the earlier one.
     private func isBetter(_ one: GroupLog, than other: GroupLog) -> Bool {
         if one.isSuspect != other.isSuspect { return other.isSuspect }
         let info = info(of: one.identity.group)

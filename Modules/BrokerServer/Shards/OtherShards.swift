@@ -163,7 +163,7 @@ extension Broker {
 
     /// The group of a partition, if another shard hosts it.
     ///
-    /// Of two topics with one name the later one counts, which has the higher groups.
+    /// If two topics have the same name, the newer one counts; it has the higher group ids.
     func groupElsewhere(
         _ topic: @autoclosure () -> String,
         _ partition: Int32,

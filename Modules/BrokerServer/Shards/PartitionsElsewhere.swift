@@ -25,7 +25,7 @@ struct PartitionSummary: Equatable, Sendable {
 final class PartitionsElsewhere {
     /// The groups of a topic by partition number, 0 where there is none.
     ///
-    /// Of two topics with one name, those of the later one.
+    /// If two topics have the same name, these are the partitions of the newer one.
     private final class Topic {
         let name: String
         var groups: [RaftGroupID] = []
@@ -111,7 +111,7 @@ extension Shard {
     /// Looks for what nobody tells of partitions, such as that a leader has fallen silent; called
     /// ten times a second, and looks at each of them twice.
     ///
-    /// Most of thousands are at rest: one number says that there is no news of them.
+    /// Most partitions are idle; comparing one number shows that they have not changed.
     func announceNews(_ ticks: UInt64) {
         guard !others.areNone else { return }
         let partitions = table.all

@@ -11,7 +11,8 @@ final class ControllersClock: Sendable {
     /// Their Unix time less this machine's uptime, in milliseconds; `unknown` before they told it.
     private let difference = Atomic(unknown)
     private static let unknown = Int64.max
-    /// So long after a start, in uptime, this machine's clock counts alone; milliseconds.
+    /// The uptime in milliseconds from which this machine's clock counts without that of the
+    /// controllers.
     private let waitEnd = Atomic(Int64(0))
     private let differs = Atomic(false)
     /// Clocks that differ by less count as equal; milliseconds.

@@ -181,7 +181,7 @@ extension Shard {
                 throw UnreadableDirectory(id: log.directoryID, reason: error)
             }
             host(partition)
-            // Nobody else can lead: there is no election timeout to wait for.
+            // The only voter need not wait for an election timeout.
             let (state, members) = log.initialState
             if members.voters == [log.identity.node] {
                 try leadAlone(log.identity.group, at: state.term)
