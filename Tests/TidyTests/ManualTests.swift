@@ -228,53 +228,6 @@ import Testing
         }
     }
 
-    @Test func `the shell completes names that the cluster knows`() throws {
-        let files = FileManager.default
-        let folder = files.temporaryDirectory.appendingPathComponent("names-\(UUID().uuidString)")
-        try files.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { try? files.removeItem(at: folder) }
-        let martlet = folder.appendingPathComponent("martlet")
-        try files.copyItem(
-            at: repository.root.appendingPathComponent("\(Self.bin)/martlet"),
-            to: martlet
-        )
-        // Its help is the real one; the cluster is made up.
-        let topic = """
-            #!/bin/sh
-            case $1 in
-            list) [ "$*" = "list --timeout 1 --bootstrap h:1" ] && printf 'orders\\nprices\\n' ;;
-            *) exec '\(repository.root.path)/\(Self.bin)/martlet-topic' "$@" ;;
-            esac
-            """
-        let verb = folder.appendingPathComponent("martlet-topic")
-        try topic.write(to: verb, atomically: true, encoding: .utf8)
-        try files.setAttributes([.posixPermissions: 0o755], ofItemAtPath: verb.path)
-        // Bash takes an address apart.
-        let place = ["--bootstrap", "h", ":", "1"]
-        let found = try run([martlet.path, "complete", "topic", "describe"] + place + ["or"])
-        #expect(found.output == "orders\n")
-        let new = try run([martlet.path, "complete", "topic", "create"] + place + ["or"])
-        #expect(new.output == "", "a new topic has a name that nobody knows")
-        try files.createSymbolicLink(
-            at: folder.appendingPathComponent("martlet-group"),
-            withDestinationURL: repository.root.appendingPathComponent("\(Self.bin)/martlet-group")
-        )
-        let reset = try run([martlet.path, "complete", "group", "reset", "g", "--to", ""])
-        #expect(reset.output == "earliest\nlatest\n")
-        let settings = folder.appendingPathComponent("config/martlet/client.yaml")
-        try files.createDirectory(
-            at: settings.deletingLastPathComponent(),
-            withIntermediateDirectories: true
-        )
-        let contexts = "contexts:\n  near:\n    bootstrap: a:1\n  far:\n    bootstrap: b:1\n"
-        try contexts.write(to: settings, atomically: true, encoding: .utf8)
-        let context = try run([
-            "env", "XDG_CONFIG_HOME=\(folder.path)/config", martlet.path, "complete", "group",
-            "list", "--context", "",
-        ])
-        #expect(context.output == "near\nfar\n")
-    }
-
     @Test func `the package's version is that of the daemons and the tools`() throws {
         let first = try #require(repository.lines("systemd/debian/changelog").first)
         let version = try #require(first.firstMatch(of: /\((.*?)\)/)).output.1

@@ -54,24 +54,25 @@ struct Completion {
             guard let text = CapturedOutput.of(path, [subcommand, "--help"]) else { return [] }
             help = text
         }
-        if let option = before.last, option.hasPrefix("-"), Self.takesValue(option, help) {
-            return values(of: option, verb, subcommand)
+        if let option = before.last, let value = Self.valueName(of: option, help) {
+            return values(of: option, named: value, verb)
         }
         if current.hasPrefix("-") { return Self.options(in: help) }
-        return Self.kind(of: verb, subcommand, help).map(names) ?? []
+        let typed = before.dropFirst(subcommand.isEmpty ? 1 : 2)
+        let place = Self.argumentCount(typed, help)
+        guard let argument = Self.argumentName(at: place, help) else { return [] }
+        return kind(ofArgument: argument, verb, subcommand).map(names) ?? []
     }
 
     /// What may follow an option; none where only the user knows.
-    private func values(of option: String, _ verb: String, _ subcommand: String) -> [String] {
-        switch (option, subcommand) {
-        case ("--context", _):
+    private func values(of option: String, named value: Substring, _ verb: String) -> [String] {
+        switch (option, value) {
+        case ("--context", _), ("--from", "host:port"):
             let text = verbs.path(of: verb).flatMap { CapturedOutput.of($0, ["--contexts"]) } ?? ""
             return text.split(separator: "\n").map(String.init)
-        case ("--to", "reassign"): return names(.broker)
-        case ("--to", "reset"): return ["earliest", "latest"]
-        case ("--broker", _): return names(.broker)
-        case ("--topic", _): return names(.topic)
-        default: return []
+        case ("--to", "place"): return ["earliest", "latest"]
+        case ("--broker", "id"): return names(.broker)
+        default: return Kind(value).map(names) ?? []
         }
     }
 
@@ -100,10 +101,46 @@ struct Completion {
         return options
     }
 
-    private static func takesValue(_ option: String, _ help: String) -> Bool {
-        help.split(separator: "\n").contains { line in
-            line.hasPrefix("  -") && line.contains("\(option) <")
+    /// What the help calls an option's value: `topic` for `--read <topic>`; nil for a flag.
+    private static func valueName(of option: String, _ help: String) -> Substring? {
+        guard option.hasPrefix("-") else { return nil }
+        for line in help.split(separator: "\n") where line.hasPrefix("  -") {
+            let words = line.split(separator: " ")
+            let spellings = words.prefix { $0.hasPrefix("-") }
+            guard spellings.contains(where: { $0 == option || $0 == option + "," }) else {
+                continue
+            }
+            return words.dropFirst(spellings.count).first.flatMap(placeholder)
         }
+        return nil
+    }
+
+    /// The first name in angle brackets: `topic` for `[<topic>[/<n>]`; nil for other words.
+    private static func placeholder(_ word: Substring) -> Substring? {
+        let rest = word.drop { $0 == "[" }
+        return rest.first == "<" ? rest.dropFirst().prefix { $0 != ">" } : nil
+    }
+
+    /// How many of the words are neither options nor their values.
+    private static func argumentCount(_ words: ArraySlice<String>, _ help: String) -> Int {
+        var count = 0
+        var isValue = false
+        for word in words {
+            if !isValue, !word.hasPrefix("-") { count += 1 }
+            isValue = !isValue && valueName(of: word, help) != nil
+        }
+        return count
+    }
+
+    /// What the usage calls the argument at a place, counted from 0; nil if there is none.
+    private static func argumentName(at place: Int, _ help: String) -> Substring? {
+        let usage = help.split(separator: "\n").first { $0.hasPrefix("USAGE:") } ?? ""
+        let words = usage.split(separator: " ").prefix { word in
+            !word.hasPrefix("-") && !word.hasPrefix("[-") && !word.contains("<option")
+        }
+        let names = words.compactMap(placeholder)
+        if place < names.count { return names[place] }
+        return words.last?.hasPrefix("...") == true ? names.last : nil
     }
 
     // MARK: What the cluster has
@@ -113,27 +150,29 @@ struct Completion {
         case group
         case broker
         case user
+
+        /// The kind that a name in a help text stands for, such as `topic[/n]` or `broker,...`.
+        init?(_ name: Substring) {
+            switch name.prefix(while: \.isLetter) {
+            case "topic": self = .topic
+            case "group": self = .group
+            case "broker": self = .broker
+            case "user": self = .user
+            default: return nil
+            }
+        }
     }
 
-    /// What a verb's arguments are, as its usage calls them; nil if the cluster does not know them.
-    private static func kind(of verb: String, _ subcommand: String, _ help: String) -> Kind? {
-        let usage = help.split(separator: "\n").first { $0.hasPrefix("USAGE:") } ?? ""
-        // What comes first counts: `restore <folder> [<topic> ...]` begins with a folder.
-        let argument = usage.drop { $0 != "<" }.dropFirst().prefix { $0 != ">" }
-        switch argument {
-        case "topic": return .topic
-        case "group": return .group
-        case "broker": return .broker
-        case "user": return subcommand == "create" ? nil : .user
-        default: break
-        }
-        switch verb {
-        case "topic": return subcommand == "create" || subcommand == "list" ? nil : .topic
-        case "group": return subcommand == "list" ? nil : .group
-        case "cluster":
-            let verbs = ["can-stop", "decommission", "replace-broker"]
-            return verbs.contains(subcommand) ? .broker : nil
-        default: return nil
+    /// The kind of an argument with this name in the usage; nil if the cluster cannot list it.
+    private func kind(ofArgument name: Substring, _ verb: String, _ subcommand: String) -> Kind? {
+        switch (verb, subcommand, name) {
+        // The name is new, or that of a topic in a backup.
+        case (_, "create", _), ("restore", _, _): nil
+        case ("topic", _, "name"): .topic
+        case ("group", _, "name"): .group
+        case ("cluster", "can-stop", _): before.contains("--controller") ? nil : .broker
+        case ("cluster", "decommission", _): .broker
+        default: Kind(name)
         }
     }
 
@@ -146,8 +185,8 @@ struct Completion {
             case .broker: ("cluster", "brokers")
             case .user: ("user", "list")
             }
-        guard let path = verbs.path(of: verb) else { return [] }
-        // Whatever the user's context says.
+        guard let path = verbs.path(of: verb), let clusterOptions else { return [] }
+        // The user's context may ask for JSON.
         setenv("MARTLET_OUTPUT", "text", 1)
         let text = CapturedOutput.of(path, [list, "--timeout", "1"] + clusterOptions) ?? ""
         let lines = text.split(separator: "\n")
@@ -156,17 +195,23 @@ struct Completion {
         return lines.dropFirst().compactMap { $0.split(separator: " ").first.map(String.init) }
     }
 
-    /// The options that say which cluster is meant.
-    private var clusterOptions: [String] {
-        var options: [String] = []
-        for (place, word) in before.enumerated() {
-            for option in ["--bootstrap", "--context"] {
-                if word.hasPrefix("\(option)=") { options.append(word) }
-                if word == option, place + 1 < before.count {
-                    options += [word, before[place + 1]]
-                }
-            }
+    /// The options that say which cluster is meant; nil while that is not known.
+    private var clusterOptions: [String]? {
+        // A mirror copies the topics of the other cluster.
+        if before.first == "mirror" {
+            return value(of: "--from").map { [$0.contains(":") ? "--bootstrap" : "--context", $0] }
         }
-        return options
+        return ["--bootstrap", "--context"].flatMap { option in
+            value(of: option).map { [option, $0] } ?? []
+        }
+    }
+
+    /// The value that was typed for an option.
+    private func value(of option: String) -> String? {
+        for (place, word) in before.enumerated().reversed() {
+            if word.hasPrefix("\(option)=") { return String(word.dropFirst(option.count + 1)) }
+            if word == option, place + 1 < before.count { return before[place + 1] }
+        }
+        return nil
     }
 }
