@@ -63,7 +63,6 @@ extension ClusterTests {
                 }
                 let brokers = try await run("cluster", "brokers")
                 #expect(brokers.output.contains("\n     1  127.0.0.1:"), "\(brokers.report)")
-
                 let hour = try await run("consume", "orders", "-e", "--from", "-1h")
                 #expect(hour.output == "a\nb\n", "\(hour.report)")
                 let format = #"%o:%v:%K:%S\x21\n"#
@@ -92,6 +91,31 @@ extension ClusterTests {
                 #expect(healthy.exit == .status(0), "\(healthy.report)")
                 let doctor = try await run("cluster", "doctor")
                 #expect(doctor.output.hasPrefix("healthy: "), "\(doctor.report)")
+            }
+        }
+
+        @Test func `plans are JSON too, and a refusal is not called a wrong command line`()
+            async throws
+        {
+            try await TestCluster.run("plans", Self.oneBroker) { cluster in
+                func run(_ verb: String, _ arguments: String...) async throws -> CommandResult {
+                    try await Self.run(
+                        verb,
+                        arguments,
+                        at: cluster.bootstrap,
+                        in: cluster.directory
+                    )
+                }
+                let created = try await run("topic", "create", "orders", "--partitions", "1")
+                #expect(created.isSuccess, "\(created.report)")
+                let plan = try await run("cluster", "balance", "--dry-run", "--json")
+                #expect(plan.output.contains("\"move_count\" : 0"), "\(plan.report)")
+                let stuck = try await run("cluster", "decommission", "1", "--dry-run", "--json")
+                #expect(!stuck.isSuccess)
+                #expect(stuck.output.contains("\"topic\" : \"orders\""), "\(stuck.report)")
+                let early = try await run("topic", "trim", "orders", "--before", "9", "--yes")
+                #expect(early.errors.contains("has no offset 9 yet"), "\(early.report)")
+                #expect(early.exit == .status(1))
             }
         }
 

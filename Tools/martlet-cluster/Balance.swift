@@ -18,7 +18,13 @@ struct Balance: ToolCommand {
     @Flag(name: .customLong("dry-run"), help: "Only show the plan.")
     var isDryRun = false
 
+    @OptionGroup var output: OutputOptions
+
     @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws {
+        guard isDryRun || !output.json else { throw ValidationError("--json needs --dry-run") }
+    }
 
     /// How many copies move at the same time.
     private static let roundMax: Int32 = 10
@@ -26,6 +32,7 @@ struct Balance: ToolCommand {
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
             let plan = try await client.plan(.copies)
+            if isDryRun, output.isJSON(cluster) { return try Terminal.put(json: PlanJSON(plan)) }
             guard plan.moveCount > 0 else { return print("the cluster is balanced") }
             await Plan.show(plan, client)
             guard !isDryRun else { return }
@@ -50,6 +57,43 @@ struct Balance: ToolCommand {
             }
             print("the cluster is balanced")
         }
+    }
+}
+
+/// A plan as `--json` prints it; the lists hold at most the first thousand.
+struct PlanJSON: Encodable {
+    struct Move: Encodable {
+        var topic: String
+        var partition: Int32
+        var replicas: [Int32]
+        var target: [Int32]
+    }
+
+    struct Blocked: Encodable {
+        var topic: String
+        var partition: Int32
+        var reason: String
+    }
+
+    var moves: [Move]
+    var moveCount: Int
+    var blocked: [Blocked]
+    var blockedCount: Int
+
+    init(_ plan: BalanceDescription) {
+        moves = plan.moves.map {
+            Move(
+                topic: $0.partition.topic,
+                partition: $0.partition.partition,
+                replicas: $0.replicas,
+                target: $0.target
+            )
+        }
+        moveCount = plan.moveCount
+        blocked = plan.blocked.map { name, reason in
+            Blocked(topic: name.topic, partition: name.partition, reason: reason)
+        }
+        blockedCount = plan.blockedCount
     }
 }
 

@@ -31,10 +31,13 @@ struct Decommission: ToolCommand {
     @Flag(inversion: .prefixedNo, help: "Wait until the broker is removed.")
     var wait = true
 
+    @OptionGroup var output: OutputOptions
+
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard id >= 0 else { throw ValidationError("a broker's number is 0 or more") }
+        guard isDryRun || !output.json else { throw ValidationError("--json needs --dry-run") }
         guard !cancel || !isDryRun else {
             throw ValidationError("--cancel and --dry-run do not go together")
         }
@@ -56,9 +59,14 @@ struct Decommission: ToolCommand {
     }
 
     private func show(_ plan: BalanceDescription, _ client: ClusterClient) async throws {
-        if plan.moveCount > 0 { await Plan.show(plan, client) }
+        if output.isJSON(cluster) {
+            try Terminal.put(json: PlanJSON(plan))
+        } else if plan.moveCount > 0 {
+            await Plan.show(plan, client)
+        } else if plan.blockedCount == 0 {
+            print(state(plan))
+        }
         guard plan.blockedCount == 0 else { throw failure(plan) }
-        if plan.moveCount == 0 { print(state(plan)) }
     }
 
     private func state(_ plan: BalanceDescription) -> String {

@@ -41,7 +41,7 @@ struct Reset: ToolCommand {
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("So many records further, or back with -N.", valueName: "n")
+        help: ArgumentHelp("Go N records further, or back with -N.", valueName: "n")
     )
     var shift: Int64?
 

@@ -10,7 +10,7 @@ struct Trim: ToolCommand {
         abstract: "Deletes a topic's oldest records, on every replica.",
         usage: "martlet topic trim <name> --before <place> [<option> ...]",
         discussion: """
-            They cannot be had back: so it says what would go, and asks. Without a terminal \
+            They cannot be restored, so it shows what would go, and asks. Without a terminal \
             nothing is deleted unless --yes is given. Retention does the same by itself: \
             `martlet topic alter <name> --config retention.ms=7d` keeps a week.
             """
@@ -63,7 +63,7 @@ struct Trim: ToolCommand {
             let topic = try await client.describe(topic: name)
             let partitions = topic.partitions.map(\.id).filter { $0 == partition ?? $0 }
             guard !partitions.isEmpty else {
-                throw ValidationError("'\(name)' has no partition \(partition ?? 0)")
+                throw ToolFailure(.refused, "'\(name)' has no partition \(partition ?? 0)")
             }
             if !yes { try await ask(partitions.map { PartitionName(name, $0) }, client) }
             for id in partitions {
@@ -122,7 +122,11 @@ struct Trim: ToolCommand {
     private func explained(_ error: KafkaClientError, partition: Int32) -> any Error {
         switch error {
         case .refused(.offsetOutOfRange, _):
-            ValidationError("partition \(partition) has no offset \(before) yet")
+            ToolFailure(
+                .refused,
+                "partition \(partition) has no offset \(before) yet",
+                advice: "Each partition has offsets of its own: choose one with --partition."
+            )
         case .refused(.policyViolation, _):
             ToolFailure(
                 .refused,
