@@ -16,8 +16,8 @@ struct BackUp: ToolCommand {
             Everything is copied that is there when the backup begins; the topics stay in use. \
             Records of transactions that were aborted are left out.
 
-            Run it again with the same folder to add what has come since. A run that was broken \
-            off is gone on with in the same way: files that are whole stay. Until a run has \
+            Run it again with the same folder to add what has come since. An interrupted run is \
+            continued in the same way: complete files stay. Until a run has \
             ended, the backup says what it lacks when it is restored or verified.
 
               martlet backup orders 'pay*' --to /backup/kafka

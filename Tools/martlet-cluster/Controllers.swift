@@ -20,7 +20,7 @@ struct ControllerArgument: ExpressibleByArgument {
 struct AddController: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "add-controller",
-        abstract: "Lets new controllers belong to the cluster.",
+        abstract: "Adds new controllers to the cluster.",
         usage: "martlet cluster add-controller <id>@<host>:<port> ... [<option> ...]",
         discussion: """
             Start controllerd there first, with an empty data directory and a `controllers` list \
@@ -83,7 +83,7 @@ struct AddController: ToolCommand {
 struct RemoveController: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove-controller",
-        abstract: "Lets a controller belong to the cluster no more.",
+        abstract: "Removes a controller from the cluster.",
         usage: "martlet cluster remove-controller <id> [<option> ...]",
         discussion: """
             It may run or be gone; a leader hands over first. Refused where too few of the others \

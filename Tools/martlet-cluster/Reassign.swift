@@ -32,7 +32,7 @@ struct Reassign: ToolCommand {
     @Flag(help: "Go back to where the copies were before.")
     var cancel = false
 
-    @Flag(inversion: .prefixedNo, help: "Wait until everything is where it is to be.")
+    @Flag(inversion: .prefixedNo, help: "Wait until all copies have moved.")
     var wait = true
 
     @Flag(help: "Do not ask.")

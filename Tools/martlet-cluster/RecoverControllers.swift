@@ -10,7 +10,7 @@ import ToolSupport
 struct RecoverControllers: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover-controllers",
-        abstract: "Begins anew with one controller when the data of all are lost.",
+        abstract: "Starts again with one controller when all have lost their data.",
         usage: "martlet cluster recover-controllers [<dir> ...] [<option> ...]",
         discussion: """
             Every broker keeps a copy of the metadata. Run this on the machine of the new \

@@ -12,8 +12,8 @@ struct Mirror: ToolCommand {
         usage: "martlet mirror [<topic> ...] --from <host:port> [<option> ...]",
         discussion: """
             This is the way in from any Kafka cluster: start the mirror, wait until it has caught \
-            up, move the consumers, then the producers, and stop the mirror. For good it runs as \
-            a service:
+            up, move the consumers, then the producers, and stop the mirror. To run it as a \
+            service:
 
               systemd-run --unit=mirror martlet mirror --from old-kafka:9092
 

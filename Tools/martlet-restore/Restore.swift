@@ -42,7 +42,7 @@ struct Restore: ToolCommand {
     @Option(help: "How many copies each topic has; as many as it had if not given.")
     var replicationFactor: Int16?
 
-    @Flag(help: "Take a backup that was broken off for what it holds.")
+    @Flag(help: "Restore what an interrupted backup holds.")
     var partial = false
 
     @Flag(inversion: .prefixedNo, help: "Restore what consumer groups had committed.")

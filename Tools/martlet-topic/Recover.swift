@@ -6,7 +6,7 @@ import ToolSupport
 struct Recover: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Starts partitions again most of whose copies are lost for ever.",
+        abstract: "Restarts partitions that have lost most of their copies for ever.",
         usage: "martlet topic recover <topic>[/<n>] ... [<option> ...]",
         discussion: """
             Such a partition has no leader, and never will have one: what is left is no majority. \
