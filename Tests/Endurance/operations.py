@@ -24,12 +24,23 @@ def restart(cluster):
         cluster.in_step("steady", PARTITIONS)
 
 
+def ask(cluster, *words):
+    """Runs `martlet cluster`, which has to succeed, and returns what it has printed."""
+    status, text = cluster.run("cluster", *words, "--bootstrap", BOOTSTRAP)
+    if status:
+        raise Failure(f"martlet cluster {' '.join(map(str, words))}: {text}")
+    return text
+
+
 def move(cluster):
-    """Empties a broker, lets it stay after all, and gives it its share back."""
-    for verb in (["decommission", 3], ["decommission", 3, "--cancel"], ["balance"]):
-        status, text = cluster.run("cluster", *verb, "--bootstrap", BOOTSTRAP)
-        if status:
-            raise Failure(f"martlet cluster {' '.join(map(str, verb))}: {text}")
+    """Decommissions a broker, lets it come back, and gives it its share again."""
+    ask(cluster, "decommission", 3)
+    # A broker that is removed ends by itself.
+    cluster.processes.pop("broker3").wait(90)
+    ask(cluster, "decommission", 3, "--cancel")
+    cluster.start("broker3")
+    until("broker 3 is back", lambda: "to move" in ask(cluster, "balance", "--dry-run"))
+    ask(cluster, "balance")
 
 
 def operations(binaries, home, promise, seconds, rate):
