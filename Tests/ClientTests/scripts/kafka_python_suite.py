@@ -4,7 +4,7 @@ Called as  kafka_python_suite.py BOOTSTRAP FOLDER SOURCES,  where SOURCES is kaf
 source distribution. The tests need broker 0 and the settings of KafkaPythonSuiteTests.swift.
 
 Everything must be green but what NOT_GREEN names. What is named there and is green after all must
-leave the list: so it always says what kafka-python's users do not get.
+leave the list: so the list is always up to date.
 """
 
 import os
@@ -20,8 +20,9 @@ from scenario import Failed, expect
 VERSION = "4.0"
 LATER = {"test_admin_integration.py::test_list_config_resources": "4.1"}
 
-SASL = "Clients cannot log in yet: there is no SASL."
-TLS = "Client listeners have no TLS yet."
+# SecureClientsTests runs kafka-python with TLS and with each mechanism in their place.
+SASL = "Skipped by kafka-python for every broker that it has not started itself."
+TLS = "It starts a Kafka of its own, and never calls the cluster that it is given."
 
 NOT_GREEN = {
     "test_admin_integration.test_alter_replica_log_dirs": (
