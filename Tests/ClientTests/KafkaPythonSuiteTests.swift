@@ -25,6 +25,7 @@ struct KafkaPythonSuiteTests {
                 within: .seconds(600)
             )
             #expect(result.isSuccess, "\(result.report)")
+            print(result.output, terminator: "")
         }
     }
 }
