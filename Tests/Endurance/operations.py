@@ -57,14 +57,17 @@ def operations(binaries, home, promise, seconds, rate):
             alone = figures(cluster.bench("steady", seconds, rate))["latency_p99_ns"] / 1e6
             load = cluster.bench("steady", seconds, rate)
             work(cluster)
-            if load.poll() is not None:
+            was_short = load.poll() is not None
+            measured = figures(load)
+            # The first error ends the load, too.
+            if was_short and not measured["failed"]:
                 raise Failure(f"{seconds} s are too short: the load ended before the work")
-            # A client's error ends the load with a status of its own, which `figures` tells.
-            busy = figures(load)["latency_p99_ns"] / 1e6
+            busy = measured["latency_p99_ns"] / 1e6
             promise(
                 f"while {name}, no client sees an error, and p99 less than doubles",
+                f"{measured['failed']} of {measured['records'] + measured['failed']} records failed; "
                 f"{busy:.1f} ms, alone {alone:.1f} ms: {busy / alone:.2f} times",
-                busy < 2 * alone,
+                measured["failed"] == 0 and busy < 2 * alone,
             )
             share = [PARTITIONS // len(BROKERS)] * len(BROKERS)
             _, took = until("leaders are even", lambda: leaders("steady") == share, 90)
