@@ -38,11 +38,15 @@ NOT_GREEN = {
     "test_ssl_integration.TestSSLConnection.test_legacy_kafka_client_ssl": TLS,
 }
 
-# Either outcome is right with several brokers.
+# Either outcome is right: it depends on timing in the client.
 EITHER = {
     "test_admin_integration.test_delete_records": (
         "It wants the records of all partitions from one poll, which returns what the first broker "
         "has answered."
+    ),
+    "test_consumer_integration.test_kafka_consumer_unsupported_encoding": (
+        "A race in kafka-python, seen once in 270 runs: a consumer that subscribes during its first "
+        "Metadata request never asks for its topic."
     ),
 }
 
