@@ -8,24 +8,6 @@ public import RaftHost
 public import RaftLog
 import RecordBatch
 
-/// What a partition tells the broker that hosts it.
-///
-/// - Thread: the broker's event loop.
-protocol PartitionObserver: AnyObject {
-    /// The high watermark rose, or leadership changed: waiting fetches may have to answer.
-    func partitionMoved(_ partition: Partition)
-    /// The replica's role, term or leader changed, or its leadership is confirmed.
-    func leadershipChanged(of partition: Partition)
-    /// The group's members changed.
-    func membersChanged(of partition: Partition)
-    /// The segment that grows is large enough with what is on its way into the log.
-    func segmentIsFull(of partition: Partition)
-    /// More is kept than should be, even without the oldest segment.
-    func logIsTooLong(of partition: Partition)
-    /// Retention has deleted the partition's oldest records.
-    func recordsExpired(of partition: Partition, bytes: UInt64)
-}
-
 /// How a produce to one partition ended.
 enum ProduceOutcome: Equatable {
     /// The batch is in the log from this offset on, as durable as its acks asked for.
@@ -126,11 +108,12 @@ public final class Partition {
     var announcedRest: UInt64?
     /// Whether a producer's batch is being proposed at this moment.
     var isProposing = false
-    weak var observer: (any PartitionObserver)?
+    /// The shard that hosts it, which is told of its changes.
+    weak var observer: Shard?
 
     init(
         identity: GroupIdentity,
-        observer: (any PartitionObserver)?,
+        observer: Shard?,
         produces: ProduceTable,
         producersMax: Int = 20_000
     ) {

@@ -267,25 +267,32 @@ extension Shard {
     }
 }
 
-extension Shard: PartitionObserver {
+// What partitions tell the shard that hosts them.
+extension Shard {
+    /// The high watermark rose, or leadership changed: waiting fetches may have to answer.
     func partitionMoved(_ partition: Partition) { purgatory.partitionMoved(partition) }
 
+    /// The segment that grows is large enough with what is on its way into the log.
     func segmentIsFull(of partition: Partition) {
         if mayTrimLogs { partition.endSegment(now: unixMilliseconds) }
     }
 
+    /// More is kept than should be, even without the oldest segment.
     func logIsTooLong(of partition: Partition) {
         if mayTrimLogs, let time = retentionTime { partition.tend(now: time) }
     }
 
+    /// Retention has deleted the partition's oldest records.
     func recordsExpired(of partition: Partition, bytes: UInt64) {
         upkeep.noteExpired(partition, bytes)
     }
 
+    /// The group's members changed.
     func membersChanged(of partition: Partition) {
         reassigner.look(at: partition.identity.group)
     }
 
+    /// The replica's role, term or leader changed, or its leadership is confirmed.
     func leadershipChanged(of partition: Partition) {
         leaderChanged()
         announce(partition.identity.group)
