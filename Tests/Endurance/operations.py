@@ -24,12 +24,23 @@ def restart(cluster):
         cluster.in_step("steady", PARTITIONS)
 
 
+def ask(cluster, *words):
+    """Runs `martlet cluster`, which has to succeed, and returns what it has printed."""
+    status, text = cluster.run("cluster", *words, "--bootstrap", BOOTSTRAP)
+    if status:
+        raise Failure(f"martlet cluster {' '.join(map(str, words))}: {text}")
+    return text
+
+
 def move(cluster):
-    """Empties a broker, lets it stay after all, and gives it its share back."""
-    for verb in (["decommission", 3], ["decommission", 3, "--cancel"], ["balance"]):
-        status, text = cluster.run("cluster", *verb, "--bootstrap", BOOTSTRAP)
-        if status:
-            raise Failure(f"martlet cluster {' '.join(map(str, verb))}: {text}")
+    """Decommissions a broker, lets it come back, and gives it its share again."""
+    ask(cluster, "decommission", 3)
+    # A broker that is removed ends by itself.
+    cluster.processes.pop("broker3").wait(90)
+    ask(cluster, "decommission", 3, "--cancel")
+    cluster.start("broker3")
+    until("broker 3 is back", lambda: "to move" in ask(cluster, "balance", "--dry-run"))
+    ask(cluster, "balance")
 
 
 def operations(binaries, home, promise, seconds, rate):
@@ -46,14 +57,17 @@ def operations(binaries, home, promise, seconds, rate):
             alone = figures(cluster.bench("steady", seconds, rate))["latency_p99_ns"] / 1e6
             load = cluster.bench("steady", seconds, rate)
             work(cluster)
-            if load.poll() is not None:
+            was_short = load.poll() is not None
+            measured = figures(load)
+            # The first error ends the load, too.
+            if was_short and not measured["failed"]:
                 raise Failure(f"{seconds} s are too short: the load ended before the work")
-            # A client's error ends the load with a status of its own, which `figures` tells.
-            busy = figures(load)["latency_p99_ns"] / 1e6
+            busy = measured["latency_p99_ns"] / 1e6
             promise(
                 f"while {name}, no client sees an error, and p99 less than doubles",
+                f"{measured['failed']} of {measured['records'] + measured['failed']} records failed; "
                 f"{busy:.1f} ms, alone {alone:.1f} ms: {busy / alone:.2f} times",
-                busy < 2 * alone,
+                measured["failed"] == 0 and busy < 2 * alone,
             )
             share = [PARTITIONS // len(BROKERS)] * len(BROKERS)
             _, took = until("leaders are even", lambda: leaders("steady") == share, 90)

@@ -17,6 +17,7 @@ import Testing
         "RaftHost": 4, "RaftTransport": 4,
         "Controller": 5, "BrokerServer": 5, "Console": 5,
         "DaemonAssembly": 6,
+        "BrokerAssembly": 7, "ControllerAssembly": 7,
     ]
 
     /// Modules of the toolchain that a module may import beside its declared dependencies.
@@ -205,6 +206,14 @@ import Testing
         #expect(decoders > 0)
     }
 
+    @Test func `the tool of a daemon is only its list of services`() {
+        for daemon in ["brokerd", "controllerd"] {
+            let path = "Tools/\(daemon)/Main.swift"
+            #expect(repository.files(under: "Tools/\(daemon)", suffix: ".swift") == [path])
+            #expect(repository.lines(path).count <= 50, "\(path)")
+        }
+    }
+
     @Test func `only tools end the process`() {
         for module in modules {
             for (path, scan) in sources(of: module) {
@@ -227,6 +236,16 @@ import Testing
                 }
             }
         }
+    }
+
+    @Test func `no inter-broker message has the name of a Kafka message`() {
+        func messages(of module: String) -> Set<String> {
+            let names = sources(of: module).flatMap { $0.scan.types.map(\.name) }
+            return Set(names.filter { $0.hasSuffix("Request") || $0.hasSuffix("Response") })
+        }
+        let kafka = messages(of: "KafkaProtocol")
+        #expect(kafka.contains("CreateTopicsRequest"))
+        #expect(kafka.intersection(messages(of: "InterBrokerProtocol")) == [])
     }
 
     /// The dependencies by target, as module names, from the manifest itself.

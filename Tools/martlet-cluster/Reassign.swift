@@ -32,7 +32,7 @@ struct Reassign: ToolCommand {
     @Flag(help: "Go back to where the copies were before.")
     var cancel = false
 
-    @Flag(inversion: .prefixedNo, help: "Wait until everything is where it is to be.")
+    @Flag(inversion: .prefixedNo, help: "Wait until all copies have moved.")
     var wait = true
 
     @Flag(help: "Do not ask.")
@@ -129,7 +129,7 @@ struct Reassign: ToolCommand {
     ) async throws -> [(partition: PartitionName, brokers: [Int32]?)] {
         if let partition { return [(PartitionName(topic, partition), target)] }
         guard let target else {
-            // What is not under way cannot be cancelled, and need not be.
+            // Only moves that are under way are cancelled.
             let names = try await client.reassignments().map(\.partition)
             return names.filter { $0.topic == topic }.map { ($0, nil) }
         }

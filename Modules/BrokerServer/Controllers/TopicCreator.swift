@@ -7,7 +7,7 @@ import Model
 import NIOCore
 import Synchronization
 
-/// So many topics may be created for clients in a second, and therefore by one request.
+/// Limits how many topics are created automatically per second, and so per request.
 struct CreationBudget {
     let perSecond: Int
     private var taken = 0
@@ -105,7 +105,7 @@ final class TopicCreator {
         guard let controllers,
             limits.creations.withLock({ $0.underWay.insert(topic.name).inserted })
         else { return }
-        let request = InterBrokerProtocol.CreateTopicsRequest(topics: [topic])
+        let request = ControllerCreateTopicsRequest(topics: [topic])
         controllers.ask(request, for: requester) { result in
             self.limits.creations.withLock { _ = $0.underWay.remove(topic.name) }
             switch result {

@@ -38,7 +38,7 @@ final class Shard {
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
     )
     /// What answers the requests of consumer groups.
-    private(set) lazy var coordinator = GroupCoordinator(self)
+    private(set) lazy var coordinator = ConsumerGroupCoordinator(self)
     /// What coordinates transactions; the broker sets it before there are partitions.
     var transactions: TransactionCoordinator?
     /// Asks the coordinators of transactions; nil if this broker serves none.
@@ -181,7 +181,7 @@ extension Shard {
                 throw UnreadableDirectory(id: log.directoryID, reason: error)
             }
             host(partition)
-            // Nobody else can lead: there is no election timeout to wait for.
+            // The only voter need not wait for an election timeout.
             let (state, members) = log.initialState
             if members.voters == [log.identity.node] {
                 try leadAlone(log.identity.group, at: state.term)
@@ -275,25 +275,32 @@ extension Shard {
     }
 }
 
-extension Shard: PartitionObserver {
+// What partitions tell the shard that hosts them.
+extension Shard {
+    /// The high watermark rose, or leadership changed: waiting fetches may have to answer.
     func partitionMoved(_ partition: Partition) { purgatory.partitionMoved(partition) }
 
+    /// The segment that grows is large enough with what is on its way into the log.
     func segmentIsFull(of partition: Partition) {
         if mayTrimLogs { partition.endSegment(now: unixMilliseconds) }
     }
 
+    /// More is kept than should be, even without the oldest segment.
     func logIsTooLong(of partition: Partition) {
         if mayTrimLogs, let time = retentionTime { partition.tend(now: time) }
     }
 
+    /// Retention has deleted the partition's oldest records.
     func recordsExpired(of partition: Partition, bytes: UInt64) {
         upkeep.noteExpired(partition, bytes)
     }
 
+    /// The group's members changed.
     func membersChanged(of partition: Partition) {
         reassigner.look(at: partition.identity.group)
     }
 
+    /// The replica's role, term or leader changed, or its leadership is confirmed.
     func leadershipChanged(of partition: Partition) {
         leaderChanged()
         announce(partition.identity.group)
