@@ -97,14 +97,6 @@ public struct EntryRow: Equatable, Sendable {
         }
     }
 
-    /// The row's bytes with a zero in the place of the CRC.
-    var fields: [UInt8] {
-        [UInt8](unsafeUninitializedCapacity: Self.diskBytes) { target, count in
-            if let base = target.baseAddress { storeFields(to: base) }
-            count = Self.diskBytes
-        }
-    }
-
     /// Writes the row's bytes with a zero in the place of the CRC.
     func storeFields(to target: UnsafeMutableRawPointer) {
         target.storeBytes(of: term.rawValue.littleEndian, toByteOffset: 0, as: UInt64.self)

@@ -83,19 +83,11 @@ final class FrameBuilder {
     }
 
     func add(_ entry: LoggedEntry, group: RaftGroupID) {
-        let target = records.extend(by: WALFormat.entryRecordBytes)
-        let head = UInt64(WALRecord.Code.entry.rawValue) | UInt64(WALFormat.entryRecordBytes) << 32
-        target.storeBytes(of: head.littleEndian, toByteOffset: 0, as: UInt64.self)
-        target.storeBytes(of: group.rawValue.littleEndian, toByteOffset: 8, as: UInt64.self)
-        let index = entry.row.index.rawValue.littleEndian
-        target.storeBytes(of: index, toByteOffset: 16, as: UInt64.self)
-        // In a frame, a row's position is the payload's place behind the records, and the frame's
-        // checksum stands for the row's.
+        // In a frame, a row's position is the payload's place behind the records.
         var row = entry.row
         row.position = UInt64(payloads.byteCount)
-        row.storeFields(to: target + 24)
+        add(row, as: .entry, bytes: WALFormat.entryRecordBytes, group: group)
         payloads.add(entry.payload)
-        recordCount += 1
     }
 
     /// What an entry takes whose batch stands in a segment.
@@ -103,7 +95,29 @@ final class FrameBuilder {
 
     /// Adds an entry whose batch stands in a segment, where its row says.
     func add(reference entry: LoggedEntry, segment: LogIndex, group: RaftGroupID) {
-        add(.reference(entry.row, segment: segment), group: group)
+        let target = add(entry.row, as: .segmentRef, bytes: Self.referenceBytes, group: group)
+        let place = WALFormat.entryRecordBytes
+        target.storeBytes(of: segment.rawValue.littleEndian, toByteOffset: place, as: UInt64.self)
+    }
+
+    /// Begins a record of so many bytes with a row; the frame's checksum stands for the row's.
+    ///
+    /// - Returns: where the record begins.
+    @discardableResult
+    private func add(
+        _ row: EntryRow,
+        as code: WALRecord.Code,
+        bytes: Int,
+        group: RaftGroupID
+    ) -> UnsafeMutableRawPointer {
+        let target = records.extend(by: bytes)
+        let head = UInt64(code.rawValue) | UInt64(bytes) << 32
+        target.storeBytes(of: head.littleEndian, toByteOffset: 0, as: UInt64.self)
+        target.storeBytes(of: group.rawValue.littleEndian, toByteOffset: 8, as: UInt64.self)
+        target.storeBytes(of: row.index.rawValue.littleEndian, toByteOffset: 16, as: UInt64.self)
+        row.storeFields(to: target + 24)
+        recordCount += 1
+        return target
     }
 
     /// Says where groups stood after the frame before this one, if there is room for all of it.

@@ -90,11 +90,7 @@ enum WALRecord: Equatable, Sendable {
     func encoded(for group: RaftGroupID) -> [UInt8] {
         var body = ByteWriter()
         switch self {
-        case .entry: preconditionFailure("entries are written by the frame builder")
-        case .reference(let row, let segment):
-            body.put(row.index.rawValue)
-            body.put(raw: row.fields)
-            body.put(segment.rawValue)
+        case .entry, .reference: preconditionFailure("entries are written by the frame builder")
         case .hardState(let state):
             body.put(state.term.rawValue)
             body.put(state.vote.rawValue)

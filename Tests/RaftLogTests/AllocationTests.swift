@@ -21,7 +21,9 @@ import Testing
     private static let turns = 50
 
     /// Writes as many turns twice, and counts in the second half, when everything has its size.
-    private func count(recordsPerTurn: Int) throws -> Count {
+    ///
+    /// - Parameter refers: whether batches go straight to their segment.
+    private func count(recordsPerTurn: Int, refers: Bool) throws -> Count {
         var template = Array("/tmp/martlet-log-XXXXXX".utf8CString)
         try #require(mkdtemp(&template) != nil)
         let path = String(decoding: template.dropLast().map { UInt8($0) }, as: UTF8.self)
@@ -33,6 +35,7 @@ import Testing
         // About three times in a run, segments are written.
         options.segmentBacklogBytesMax = 4 << 20
         options.delaysSegments = true
+        if refers { options.referencedBytesMin = 1 }
         let (writer, segments, reader) = (ManualExecutor(), ManualExecutor(), ManualExecutor())
         var random = SeededRandom(1)
         let (directory, _) = try LogDirectory.open(
@@ -46,6 +49,7 @@ import Testing
             random: &random
         )
         func run() { while writer.runOne() || segments.runOne() || reader.runOne() {} }
+        directory.allowReferences()
         directory.create(Harness.identity(1001)) { _ in }
         run()
         let log = try directory.newGroupLog(1001)
@@ -82,8 +86,10 @@ import Testing
         }
     }
 
-    @Test func `a record more in a turn asks for no memory`() throws {
-        let (few, many) = (try count(recordsPerTurn: 2), try count(recordsPerTurn: 202))
+    @Test(arguments: [false, true])
+    func `a record more in a turn asks for no memory`(refers: Bool) throws {
+        let few = try count(recordsPerTurn: 2, refers: refers)
+        let many = try count(recordsPerTurn: 202, refers: refers)
         print("allocations of \(Self.turns) turns with 2 and 202 records: \(few), \(many)")
         // Arrays that have grown now and then, and what is written to segments in one piece.
         let records = 200 * Self.turns
