@@ -134,8 +134,9 @@ extension BrokerDaemon {
         }
     }
 
-    /// Accepts only orders that carry this broker's key. The controllers get the key when the
-    /// broker calls them; it is new at each start.
+    /// Accepts only orders that carry this broker's key.
+    ///
+    /// The controllers get the key when the broker calls them; it is new at each start.
     func orderGate(_ state: BrokerStateFile) -> OrderGate {
         var random = SystemRandomNumberGenerator()
         return OrderGate(

@@ -331,8 +331,9 @@ extension Broker {
             ? .notLeaderOrFollower : .unknownTopicOrPartition
     }
 
-    /// The error for a topic that this broker does not know. Before it has heard from a controller
-    /// it cannot be sure, so it lets clients try again.
+    /// The error for a topic that this broker does not know.
+    ///
+    /// Before it has heard from a controller it cannot be sure, so it lets clients try again.
     var unknownTopicError: KafkaError {
         metadata.isConfirmed ? .unknownTopicOrPartition : .leaderNotAvailable
     }

@@ -1,6 +1,8 @@
 import Glibc
 
-/// Finds the executables that are verbs. To add a verb, put an executable into one of the folders.
+/// Finds the executables that are verbs.
+///
+/// To add a verb, put an executable into one of the folders.
 struct VerbFinder {
     /// Where to look; the first place wins.
     let folders: [String]

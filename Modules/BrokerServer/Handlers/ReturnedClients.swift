@@ -1,8 +1,9 @@
 import Model
 import NIOCore
 
-/// The clients that were sent to a replica in their rack. If they come back, the leader serves
-/// them.
+/// The clients that were sent to a replica in their rack.
+///
+/// If they come back, the leader serves them.
 ///
 /// A leader does not know everything of its followers: one whose log is damaged keeps up, and
 /// serves nobody. Its clients would go back and forth and never read anything.

@@ -3,8 +3,9 @@ import Model
 import NIOCore
 import RaftLog
 
-/// A partition's state at one position of its log. It is saved there, and sent to replicas that
-/// lack the entries before it.
+/// A partition's state at one position of its log.
+///
+/// It is saved there, and sent to replicas that lack the entries before it.
 ///
 /// - Shape: version 4, high watermark 8, accepted target 8; the history: start 8, count 4, ended
 ///   segments and the open one of 32 each; the producers: last lost entry 8, count 4, each with id
