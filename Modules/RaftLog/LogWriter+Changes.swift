@@ -236,7 +236,7 @@ extension LogWriter {
 
     /// The tombstone is durable: takes the directory out of the way and empties it later; for
     /// whoever holds the segments.
-    func bury(_ store: GroupStore) throws(DiskError) {
+    func removeDeleted(_ store: GroupStore) throws(DiskError) {
         let identity = store.state.identity
         dying[identity.group] = nil
         waiting.remove(store)

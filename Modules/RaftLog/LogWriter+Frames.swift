@@ -415,7 +415,7 @@ extension LogWriter {
     private func apply(_ part: FramedPart) throws(DiskError) {
         for record in part.records {
             part.store.apply(record)
-            if case .tombstone = record { try bury(part.store) }
+            if case .tombstone = record { try removeDeleted(part.store) }
         }
         for place in part.entries.indices { part.store.append(part.entries[place].row) }
     }

@@ -82,7 +82,7 @@ final class Checker {
     /// Up to where each group's records are forgotten, by the commands that were applied.
     private var trims: [RaftGroupID: Offset] = [:]
     /// Replicas whose data was deleted for good.
-    private var buried: Set<NodeKey> = []
+    private var retired: Set<NodeKey> = []
     /// Replicas that know their data to be damaged.
     private var silenced: Set<NodeKey> = []
 
@@ -202,7 +202,7 @@ extension Checker {
     func sent(_ group: RaftGroupID, _ message: Message) {
         let key = NodeKey(group: group, node: message.from)
         require(
-            !buried.contains(key),
+            !retired.contains(key),
             "SilentAfterPurge: \(message.from.short) of group \(group) sent \(message.type)"
         )
         require(
@@ -295,7 +295,7 @@ extension Checker {
         guard isPurged else { return }
         // What a lost disk has acknowledged still counts where the answer is on its way.
         shadows[key] = nil
-        buried.insert(key)
+        retired.insert(key)
     }
 }
 

@@ -205,7 +205,7 @@ final class SimulatedHost {
     /// Frees what earlier processes have left, when nothing can come of it any more.
     ///
     /// Tasks that wait on a loop hold that loop, so only their end frees it.
-    func bury() {
+    func tearDown() {
         for (loop, _) in dead { try? loop.syncShutdownGracefully() }
         writer.dropAll()
         reader.dropAll()

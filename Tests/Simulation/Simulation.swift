@@ -146,7 +146,7 @@ public final class Simulation {
     /// Ends what still runs, so that nothing outlives the run.
     func disband() {
         for host in hosts { host.end() }
-        for host in hosts { host.bury() }
+        for host in hosts { host.tearDown() }
         timeline = Timeline()
         hastyAnswers = []
     }

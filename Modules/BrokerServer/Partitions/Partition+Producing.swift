@@ -22,7 +22,7 @@ extension Partition {
     ) {
         let producer = batch.producer
         guard let replica, replica.acceptsProposals else {
-            if let producer { turnedAway.note(producer.producerID) }
+            if let producer { recentRejections.note(producer.producerID) }
             return produces.end(ticket, .failed(.notLeaderOrFollower))
         }
         var acknowledgement = acknowledgement
@@ -30,7 +30,7 @@ extension Partition {
             acknowledgement = .copied(copiesMin)
         }
         if let error = refusal(acknowledgement, replica) {
-            if let producer { turnedAway.note(producer.producerID) }
+            if let producer { recentRejections.note(producer.producerID) }
             return produces.end(ticket, .failed(error))
         }
         if let producer {
@@ -48,7 +48,7 @@ extension Partition {
                 return end(ticket, verdict, producer, acknowledgement, replica)
             }
             producers.propose(producer)
-            turnedAway.forget(producer.producerID)
+            recentRejections.forget(producer.producerID)
         }
         let payload = batch.payload(stamp: replica.nextStamp)
         isProposing = true
@@ -80,7 +80,7 @@ extension Partition {
         case .epochFenced: produces.end(ticket, .failed(.invalidProducerEpoch))
         case .outsideTransaction: produces.end(ticket, .failed(.invalidTransactionState))
         case .outOfOrder:
-            let isBehindAnother = turnedAway.contains(producer.producerID)
+            let isBehindAnother = recentRejections.contains(producer.producerID)
             produces.end(
                 ticket,
                 .failed(isBehindAnother ? .notEnoughReplicas : .outOfOrderSequenceNumber)
@@ -92,7 +92,7 @@ extension Partition {
 
     /// Whether a batch of a producer of whom nothing is known follows one that was turned away.
     private func isBehindRejected(_ producer: ProducerBatch) -> Bool {
-        producer.firstSequence > 0 && turnedAway.contains(producer.producerID)
+        producer.firstSequence > 0 && recentRejections.contains(producer.producerID)
             && producers.standing(of: producer.producerID) == nil
     }
 
@@ -117,7 +117,7 @@ extension Partition {
             guard error == .none else {
                 // Older clients take the coordinator's trouble for their own end; this they retry.
                 let error = error.isRetriable ? .notEnoughReplicas : error
-                if error == .notEnoughReplicas { turnedAway.note(producer.producerID) }
+                if error == .notEnoughReplicas { recentRejections.note(producer.producerID) }
                 return produces.end(ticket, .failed(error))
             }
             produce(batch, acknowledgement, ticket, isConfirmed: true)
@@ -132,7 +132,7 @@ extension Partition {
             guard let producer = produces.producer(of: ticket) else { break }
             // Later it is among those that are dropped with the leadership.
             if isProposing { producers.retractProposal(producer) }
-            turnedAway.note(producer.producerID)
+            recentRejections.note(producer.producerID)
         }
         produces.end(ticket, outcome.produceOutcome)
     }

@@ -91,7 +91,7 @@ public final class Partition {
     /// What clients have asked to be forgotten and is on its way into the log.
     var trim: PendingTrim?
     private let producersMax: Int
-    var turnedAway = RecentRejections()
+    var recentRejections = RecentRejections()
     /// When the last leader went, while no other is known to lead.
     private var vacantSince: NIODeadline?
     /// When the broker began to serve, while this replica has heard of no leader since its start.

@@ -32,9 +32,9 @@ struct FrameWriter {
     /// A payload of at least so many bytes is not copied.
     static let gatherBytesMin = 8 << 10
     /// The fixed part of a record: type, flags, and at most 11 integers.
-    private static let recordBytesMax = 2 * 1 + 12 * RecordPen.varintBytesMax + 8
+    private static let recordBytesMax = 2 * 1 + 12 * RecordWriter.varintBytesMax + 8
     /// A heartbeat in a round: five integers.
-    private static let beatBytesMax = 5 * RecordPen.varintBytesMax
+    private static let beatBytesMax = 5 * RecordWriter.varintBytesMax
 
     /// Makes a writer without frames.
     ///
@@ -88,11 +88,11 @@ struct FrameWriter {
         var offset = 0
         while offset < total {
             let size = min(StreamFrame.pieceBytes, total - offset)
-            let isOpened = appendRecord(of: 1 + 3 * RecordPen.varintBytesMax) { pen in
-                pen.byte(RecordType.piece)
-                pen.varint(UInt64(total))
-                pen.varint(UInt64(offset))
-                pen.varint(UInt64(size))
+            let isOpened = appendRecord(of: 1 + 3 * RecordWriter.varintBytesMax) { record in
+                record.byte(RecordType.piece)
+                record.varint(UInt64(total))
+                record.varint(UInt64(offset))
+                record.varint(UInt64(size))
             }
             precondition(isOpened, "no frame has room for the head of a piece")
             pushCurrent()
@@ -120,18 +120,18 @@ struct FrameWriter {
 
     /// Adds a round of heartbeats; false if it is too large for any frame, and nothing was added.
     mutating func append(_ round: HeartbeatRound) -> Bool {
-        let size = 1 + 8 + RecordPen.varintBytesMax + round.beats.count * Self.beatBytesMax
-        return appendRecord(of: size) { pen in
-            pen.byte(RecordType.heartbeats)
-            pen.fixed(round.number)
-            pen.varint(UInt64(round.beats.count))
+        let size = 1 + 8 + RecordWriter.varintBytesMax + round.beats.count * Self.beatBytesMax
+        return appendRecord(of: size) { record in
+            record.byte(RecordType.heartbeats)
+            record.fixed(round.number)
+            record.varint(UInt64(round.beats.count))
             var before: UInt64 = 0
             for beat in round.beats {
-                pen.varint(beat.group.rawValue &- before)
-                pen.varint(UInt64(beat.from.incarnation))
-                pen.varint(UInt64(beat.to.incarnation))
-                pen.varint(beat.term.rawValue)
-                pen.varint(beat.commit.rawValue)
+                record.varint(beat.group.rawValue &- before)
+                record.varint(UInt64(beat.from.incarnation))
+                record.varint(UInt64(beat.to.incarnation))
+                record.varint(beat.term.rawValue)
+                record.varint(beat.commit.rawValue)
                 before = beat.group.rawValue
             }
         }
@@ -139,15 +139,15 @@ struct FrameWriter {
 
     /// Adds the answer to a round of heartbeats; false if it is too large for any frame.
     mutating func append(_ answers: HeartbeatAnswers) -> Bool {
-        let size = 1 + 8 + (2 * answers.places.count + 1) * RecordPen.varintBytesMax
-        return appendRecord(of: size) { pen in
-            pen.byte(RecordType.heartbeatAnswers)
-            pen.fixed(answers.number)
-            pen.varint(UInt64(answers.places.count))
+        let size = 1 + 8 + (2 * answers.places.count + 1) * RecordWriter.varintBytesMax
+        return appendRecord(of: size) { record in
+            record.byte(RecordType.heartbeatAnswers)
+            record.fixed(answers.number)
+            record.varint(UInt64(answers.places.count))
             var before = 0
             for places in answers.places {
-                pen.varint(UInt64(places.lowerBound - before))
-                pen.varint(UInt64(places.count))
+                record.varint(UInt64(places.lowerBound - before))
+                record.varint(UInt64(places.count))
                 before = places.upperBound
             }
         }
@@ -155,13 +155,13 @@ struct FrameWriter {
 
     private mutating func appendRecord(
         of size: Int,
-        _ write: (inout RecordPen) -> Void
+        _ write: (inout RecordWriter) -> Void
     ) -> Bool {
         guard makeRoom(for: size) else { return false }
         let written = current.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { memory in
-            var pen = RecordPen(memory)
-            write(&pen)
-            return pen.count
+            var record = RecordWriter(memory)
+            write(&record)
+            return record.count
         }
         bytes += written
         frameBytes += written
@@ -196,14 +196,14 @@ struct FrameWriter {
     private static func sizeBound(of message: Message) -> Int {
         var size = recordBytesMax
         for entry in message.entries {
-            size += 1 + 2 * RecordPen.varintBytesMax + entry.payload.count
+            size += 1 + 2 * RecordWriter.varintBytesMax + entry.payload.count
         }
         if let snapshot = message.snapshot {
             let members = snapshot.metadata.confState
             let nodes =
                 members.voters.count + members.votersOutgoing.count + members.learners.count
                 + members.learnersNext.count
-            size += (nodes + 7) * RecordPen.varintBytesMax + 1 + snapshot.data.count
+            size += (nodes + 7) * RecordWriter.varintBytesMax + 1 + snapshot.data.count
         }
         return size
     }
@@ -259,25 +259,25 @@ extension FrameWriter {
         let written = current.writeWithUnsafeMutableBytes(
             minimumWritableBytes: Self.recordBytesMax
         ) { memory in
-            var pen = RecordPen(memory)
-            pen.byte(message.type.rawValue)
-            pen.varint(fields.rawValue)
-            pen.varint(group.rawValue)
-            pen.varint(UInt64(message.to.incarnation))
+            var record = RecordWriter(memory)
+            record.byte(message.type.rawValue)
+            record.varint(fields.rawValue)
+            record.varint(group.rawValue)
+            record.varint(UInt64(message.to.incarnation))
             if fields.contains(.foreignFrom) {
-                pen.varint(message.from.rawValue)
+                record.varint(message.from.rawValue)
             } else {
-                pen.varint(UInt64(message.from.incarnation))
+                record.varint(UInt64(message.from.incarnation))
             }
-            pen.varint(message.term.rawValue)
-            if fields.contains(.context) { pen.varint(message.context ?? 0) }
-            if fields.contains(.index) { pen.varint(message.index.rawValue) }
-            if fields.contains(.commit) { pen.varint(message.commit.rawValue) }
-            if fields.contains(.logTerm) { pen.varint(message.logTerm.rawValue) }
-            if fields.contains(.rejectHint) { pen.varint(message.rejectHint.rawValue) }
-            if fields.contains(.vote) { pen.varint(message.vote.rawValue) }
-            if let chain { pen.fixed(chain) }
-            return pen.count
+            record.varint(message.term.rawValue)
+            if fields.contains(.context) { record.varint(message.context ?? 0) }
+            if fields.contains(.index) { record.varint(message.index.rawValue) }
+            if fields.contains(.commit) { record.varint(message.commit.rawValue) }
+            if fields.contains(.logTerm) { record.varint(message.logTerm.rawValue) }
+            if fields.contains(.rejectHint) { record.varint(message.rejectHint.rawValue) }
+            if fields.contains(.vote) { record.varint(message.vote.rawValue) }
+            if let chain { record.fixed(chain) }
+            return record.count
         }
         bytes += written
     }
@@ -352,12 +352,12 @@ extension FrameWriter {
 
     private mutating func writeVarints(_ first: UInt64, _ second: UInt64? = nil) {
         bytes += current.writeWithUnsafeMutableBytes(
-            minimumWritableBytes: 2 * RecordPen.varintBytesMax
+            minimumWritableBytes: 2 * RecordWriter.varintBytesMax
         ) { memory in
-            var pen = RecordPen(memory)
-            pen.varint(first)
-            if let second { pen.varint(second) }
-            return pen.count
+            var record = RecordWriter(memory)
+            record.varint(first)
+            if let second { record.varint(second) }
+            return record.count
         }
     }
 

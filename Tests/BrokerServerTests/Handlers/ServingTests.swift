@@ -116,18 +116,18 @@ import Testing
     }
 
     @Test func `a producer that was turned away is remembered for a while`() {
-        var turnedAway = RecentRejections()
+        var recentRejections = RecentRejections()
         let now = NIODeadline.now()
-        turnedAway.note(1, at: now)
-        #expect(turnedAway.contains(1, at: now) && !turnedAway.contains(2, at: now))
-        #expect(!turnedAway.contains(1, at: now + RecentRejections.memory))
-        turnedAway.forget(1)
-        #expect(!turnedAway.contains(1, at: now))
+        recentRejections.note(1, at: now)
+        #expect(recentRejections.contains(1, at: now) && !recentRejections.contains(2, at: now))
+        #expect(!recentRejections.contains(1, at: now + RecentRejections.memory))
+        recentRejections.forget(1)
+        #expect(!recentRejections.contains(1, at: now))
         for producer in 0..<Int64(RecentRejections.producersMax) + 1 {
-            turnedAway.note(producer, at: now)
+            recentRejections.note(producer, at: now)
         }
-        #expect(!turnedAway.contains(0, at: now))
-        #expect(turnedAway.contains(Int64(RecentRejections.producersMax), at: now))
+        #expect(!recentRejections.contains(0, at: now))
+        #expect(recentRejections.contains(Int64(RecentRejections.producersMax), at: now))
     }
 
     @Test(arguments: [1, 3])

@@ -140,7 +140,7 @@ final class SimulatedBroker {
     /// Frees what all processes have left, when nothing can come of it any more.
     ///
     /// Tasks that wait on a loop hold that loop, so only their end frees it.
-    func bury() {
+    func tearDown() {
         end(.nothing)
         for (loop, _) in ended { try? loop.syncShutdownGracefully() }
         writer.dropAll()

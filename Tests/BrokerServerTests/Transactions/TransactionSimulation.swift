@@ -77,7 +77,7 @@ final class TransactionSimulation {
 
     /// Runs a storm and a calm; returns the first broken promise.
     func run() throws -> String? {
-        defer { for host in hosts { host.bury() } }
+        defer { for host in hosts { host.tearDown() } }
         for host in hosts { start(host) }
         try controllers.create(TopicName.transactionState, partitions: 2)
         try controllers.create(TopicName.consumerOffsets, partitions: 2)

@@ -1,7 +1,7 @@
 /// Writes a record's fields into memory that is known to be large enough.
 ///
 /// - Invariant: `count` never exceeds the memory: every write checks it.
-struct RecordPen {
+struct RecordWriter {
     private let memory: UnsafeMutableRawBufferPointer
     private(set) var count = 0
 
