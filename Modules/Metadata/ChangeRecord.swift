@@ -57,7 +57,9 @@ public struct ChangeRecord: Codable, Equatable, Sendable {
     /// A sentence for people: the line in the journal.
     public var text: String
 
-    /// The most bytes of `text`; what is longer is cut. A line of the journal takes 16 KiB.
+    /// The most bytes of `text`; what is longer is cut.
+    ///
+    /// A line of the journal takes 16 KiB.
     public static let textBytesMax = 15 << 10
 
     /// Makes a record from its fields.

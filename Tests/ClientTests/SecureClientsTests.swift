@@ -82,7 +82,9 @@ struct SecureClientsTests {
         try await SecureClient().play("withdrawn-\(client)", "SCRAM-SHA-512")
     }
 
-    /// kcat cannot be given a token. It can only make one itself, which nobody has signed.
+    /// kcat cannot be given a token.
+    ///
+    /// It can only make one itself, which nobody has signed.
     @Test func `a token that kcat has made up is refused`() async throws {
         let client = try SecureClient()
         let settings = [
