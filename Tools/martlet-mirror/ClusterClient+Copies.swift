@@ -20,8 +20,8 @@ extension KafkaClientError {
     /// Whether copying can go on after it without anybody's help.
     var isPassing: Bool {
         switch self {
-        case .unreachable, .disconnected, .timedOut, .badAnswer, .unknownTopic, .unknownPartition,
-            .closed:
+        case .unreachable, .disconnected, .noCluster, .timedOut, .badAnswer, .unknownTopic,
+            .unknownPartition, .closed:
             true
         case .refused(let error, _):
             // The last ones pass when the copying begins anew.
