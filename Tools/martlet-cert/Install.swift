@@ -8,6 +8,7 @@ struct Install: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "install",
         abstract: "Puts a machine's certificates in place, and their settings.",
+        usage: "martlet cert install <folder> [--peers on] [--credentials] ...",
         discussion: """
             Run it as root on the machine, with the folder that `martlet cert init` has made for \
             it. The files go to /etc/martlet/tls, where only root and the daemons can read them. A \
