@@ -138,13 +138,17 @@ def heartbeats(binaries, home, count=100, seconds=20):
             cluster.must("cert", "init", "--out", folder, "--controller", "1=127.0.0.1", *places)
             for name, own in hosts.items():
                 write_settings(cluster, name, folder / "machines" / own, mode, connections)
-            beats, controller, others = idle(cluster, brokers, seconds)
+            try:
+                beats, controller, others = idle(cluster, brokers, seconds)
+                row = (
+                    f"{beats:12.0f}  {controller:10.1%}  {others / count:11.2%}"
+                    f"  {controller / beats * 1e3:16.2f} ms"
+                )
+            except Failure as failure:
+                # That a controller cannot keep up with so many handshakes is a result, too.
+                row = f"FAILED with {len(cluster.processes) - 1} brokers: {failure}"
         shutil.rmtree(cluster.home)
-        print(
-            f"{mode:8}  {connections:16}  {beats:12.0f}  {controller:10.1%}  {others / count:11.2%}"
-            f"  {controller / beats * 1e3:16.2f} ms",
-            flush=True,
-        )
+        print(f"{mode:8}  {connections:16}  {row}", flush=True)
 
 
 if __name__ == "__main__":
