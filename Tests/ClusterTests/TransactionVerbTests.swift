@@ -24,7 +24,7 @@ extension ClusterTests {
             try writeFile("\(folder)/journal", journal)
             let result = try await runCommand(
                 Places.product("martlet-why"),
-                ["orders/0", "--file", "journal"],
+                ["orders/0", "--file", "\(folder)/journal"],
                 in: folder
             )
             #expect(result.isSuccess, "\(result.report)")
