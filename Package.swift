@@ -15,7 +15,7 @@ let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(confi
 
 /// The modules that are not on the way of a record.
 let coldModules: Set = [
-    "Systemd", "Settings", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly",
+    "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.

@@ -22,15 +22,13 @@ import Testing
         #expect(all.count > 40)
         let files = ["Modules", "Tools"].flatMap { repository.files(under: $0, suffix: ".swift") }
         // Without spaces, so that a call may stand on several lines.
-        let sources = files.filter { !Self.lists.contains($0) }.map { file in
-            repository.lines(file).joined().replacingOccurrences(of: " ", with: "")
-        }
+        let lines = files.filter { !Self.lists.contains($0) }.flatMap { repository.lines($0) }
+        let source = lines.joined().replacingOccurrences(of: " ", with: "")
         for (constant, text) in all {
             let calls = ["counter", "gauge", "histogram", "observe"]
                 .flatMap { ["\($0)(.\(constant))", "\($0)(.\(constant),"] }
-            let isCounted = sources.contains { source in
-                source.contains("\"\(text)\"") || calls.contains { source.contains($0) }
-            }
+            // Swift's own search compares characters, and takes a hundred times as long.
+            let isCounted = (calls + ["\"\(text)\""]).contains { strstr(source, $0) != nil }
             #expect(isCounted, "\(text) is counted nowhere")
         }
     }
