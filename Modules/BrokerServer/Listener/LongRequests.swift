@@ -23,6 +23,10 @@ final class LongRequests {
     static let wholeItemsMax = 400_000
     /// How long the loop looks after others before the next part begins.
     private static let pause = TimeAmount.microseconds(100)
+    /// After a part that took longer, the pause is as long as the part was.
+    ///
+    /// Otherwise others would get one turn of the loop for each part, and a heartbeat needs many.
+    private static let slowPart = TimeAmount.milliseconds(5)
 
     private unowned let broker: Broker
     /// Those with a part that may begin.
@@ -30,6 +34,8 @@ final class LongRequests {
     /// Parts that have begun and are not answered.
     private var partsUnderWay = 0
     private var isTurnScheduled = false
+    /// No part begins before this time.
+    private var pauseEnd = NIODeadline.distantPast
 
     init(_ broker: Broker) { self.broker = broker }
 
@@ -119,11 +125,13 @@ final class LongRequests {
         guard !isTurnScheduled, !ready.isEmpty else { return }
         isTurnScheduled = true
         let bound = NIOLoopBound(self, eventLoop: broker.eventLoop)
-        broker.eventLoop.scheduleTask(in: Self.pause) { bound.value.takeTurn() }
+        let time = max(broker.eventLoop.now + Self.pause, pauseEnd)
+        broker.eventLoop.scheduleTask(deadline: time) { bound.value.takeTurn() }
     }
 
     private func takeTurn() {
         isTurnScheduled = false
+        guard broker.eventLoop.now >= pauseEnd else { return scheduleTurn() }
         guard let connection = ready.first?.connection else { return }
         let memory = broker.memory
         // Else the end of a part, or a tick, is the next turn.
@@ -136,7 +144,10 @@ final class LongRequests {
     private func beginNext() {
         guard let long = ready.popFirst() else { return }
         partsUnderWay += 1
+        let start = broker.eventLoop.now
         long.beginPart(broker)
+        let end = broker.eventLoop.now
+        if end - start > Self.slowPart { pauseEnd = end + (end - start) }
         scheduleTurn()
     }
 }
