@@ -324,16 +324,19 @@ enum BrokerLogLines {
 
     static func recordsDeleted(
         of partition: Partition,
-        by peer: String,
-        _ unlogged: Int,
+        by principal: Principal,
+        at peer: String,
         _ logger: Logger
     ) {
         logger.notice(
             """
-            Client \(peer) has deleted the records of partition \(partition.topic)-\(partition.id) \
-            before offset \(partition.logStartOffset)\(more(unlogged))
+            \(principal) at \(peer) has deleted the records of partition \
+            \(partition.topic)-\(partition.id) before offset \(partition.logStartOffset)
             """,
-            metadata: ["MARTLET_PEER": "\(peer)", "MARTLET_TOPIC": "\(partition.topic)"]
+            metadata: [
+                "MARTLET_PRINCIPAL": "\(principal)", "MARTLET_PEER": "\(peer)",
+                "MARTLET_TOPIC": "\(partition.topic)",
+            ]
         )
     }
 

@@ -15,7 +15,7 @@ enum DeleteRecordsHandler {
     ) throws(KafkaCodecError) {
         let body = try DeleteRecordsRequest(reading: &reader, version: request.version)
         let pending = PendingDeleteRecords(broker, request, body)
-        let peer = request.connection.peer
+        let client = (request.principal, request.connection.peer)
         var place = 0
         for topic in body.topics {
             let hosted = broker.hostedTopic(topic.name, request.connection)
@@ -36,7 +36,7 @@ enum DeleteRecordsHandler {
                             let error = broker.absenceError(name, wanted.partitionIndex)
                             return answer(Result(error: error))
                         }
-                        delete(before: wanted.offset, in: partition, broker, for: peer, answer)
+                        delete(before: wanted.offset, in: partition, broker, for: client, answer)
                     },
                     then: { pending.settle(settled, $0) }
                 )
@@ -57,7 +57,7 @@ enum DeleteRecordsHandler {
         before offset: Int64,
         in partition: Partition,
         _ broker: Broker,
-        for peer: String,
+        for client: (principal: Principal, peer: String),
         _ answer: @escaping (Result) -> Void
     ) {
         guard partition.holdsClientRecords else {
@@ -67,12 +67,18 @@ enum DeleteRecordsHandler {
         guard broker.shard.mayTrimLogs else { return answer(Result(error: .unsupportedVersion)) }
         let configs = broker.metadata.cluster.configs(ofTopic: partition.topic) ?? .defaults
         guard configs.isDeleted else { return answer(Result(error: .policyViolation)) }
+        let start = partition.logStartOffset
         partition.deleteRecords(before: offset) { error in
             guard error == .none else { return answer(Result(error: error)) }
             answer(Result(start: partition.logStartOffset.rawValue))
-            // It cannot be undone, so somebody may look for who it was.
-            guard let unlogged = broker.clientLines.take(.deleteRecords) else { return }
-            BrokerLogLines.recordsDeleted(of: partition, by: peer, unlogged, broker.logger)
+            // It cannot be undone, so somebody may look for who it was: no line is left out.
+            guard partition.logStartOffset > start else { return }
+            BrokerLogLines.recordsDeleted(
+                of: partition,
+                by: client.principal,
+                at: client.peer,
+                broker.logger
+            )
         }
     }
 }

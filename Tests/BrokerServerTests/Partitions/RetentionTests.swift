@@ -219,9 +219,10 @@ import Testing
             #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
         }
         #expect(try await Self.delete(client, "t", before: 3) == (3, 0))
-        let line = "has deleted the records of partition t-0 before offset 3"
-        #expect(broker.log.texts.contains { $0.contains(line) })
         #expect(try await Self.delete(client, "t", before: 2) == (3, 0))
+        let line = "has deleted the records of partition t-0 before offset 3"
+        let lines = broker.log.texts.filter { $0.contains("has deleted") }
+        #expect(lines == ["User:ANONYMOUS at 127.0.0.1 \(line)"], "only what has deleted any")
         #expect(try await Self.delete(client, "t", before: 9) == (-1, 1))
         #expect(try await Self.delete(client, "nobody", before: 1).error == 3)
         for offset in 0..<3 as Range<Int64> {
