@@ -15,6 +15,7 @@ with aiokafka each partition has a transactional id of its own, which does the s
 
 import asyncio
 import collections
+import faulthandler
 import signal
 import sys
 import time
@@ -150,6 +151,20 @@ def again(call, *arguments):
                 raise
 
 
+def send_offsets(producer, offsets, metadata):
+    """Adds offsets to the transaction; ends the process if librdkafka never returns.
+
+    It waits for ever, whatever its timeout, for a group coordinator that it remembers and that the
+    metadata no longer name (librdkafka's issues 5456 and 5511). The transaction has timed out by
+    then, and the next worker has to get on like any other.
+    """
+    faulthandler.dump_traceback_later(TRANSACTION_MS / 1_000, exit=True)
+    try:
+        again(producer.send_offsets_to_transaction, offsets, metadata)
+    finally:
+        faulthandler.cancel_dump_traceback_later()
+
+
 def confluent(bootstrap, source, target, name, path):
     log = open(path, "a", buffering=1)
     producer = Producer(
@@ -175,7 +190,7 @@ def confluent(bootstrap, source, target, name, path):
             for message in messages:
                 producer.produce(target, message.value(), message.key())
             metadata = consumer.consumer_group_metadata()
-            again(producer.send_offsets_to_transaction, batch.ends(), metadata)
+            send_offsets(producer, batch.ends(), metadata)
             again(producer.commit_transaction)
             note(log, len(messages))
             batch.messages = []
