@@ -62,6 +62,17 @@ extension ClusterTests {
                     let open = try await run("describe", "--partition", "orders/0", "--json")
                     return open.output.contains("\"transactional_id\" : \"copy-1\"")
                 }
+                func consume(_ options: String...) async throws -> CommandResult {
+                    try await runCommand(
+                        Places.product("martlet-consume"),
+                        ["orders", "-e", "--bootstrap", cluster.bootstrap] + options,
+                        in: cluster.directory
+                    )
+                }
+                let held = try await consume()
+                #expect(held.isSuccess && held.output == "", "\(held.report)")
+                #expect(try await run("list", "--state", "ongoing").output.contains("copy-1"))
+                #expect(try await run("list", "--state", "foo").exit == .status(64))
                 let part = try await run("abort", "--partition", "orders/0", "--yes")
                 #expect(part.errors.contains("martlet txn abort copy-1"), "\(part.report)")
                 let asked = try await run("abort", "copy-1")
@@ -71,6 +82,9 @@ extension ClusterTests {
                     aborted.output == "aborted the transaction of 'copy-1'\n",
                     "\(aborted.report)"
                 )
+                let committed = try await consume()
+                #expect(committed.isSuccess && committed.output == "", "\(committed.report)")
+                #expect(try await consume("--uncommitted").output == "never committed\n")
                 // Whoever aborts takes the id over, and begins nothing with it.
                 #expect(try await run("list", "--all").output.contains("Empty"))
                 #expect(try await run("list").output == "")

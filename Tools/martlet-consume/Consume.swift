@@ -13,6 +13,10 @@ struct Consume: ToolCommand {
         abstract: "Prints a topic's records, and waits for more.",
         usage: "martlet consume <topic> [<option> ...]",
         discussion: """
+            Records of aborted transactions are left out, and those behind an open transaction are \
+            printed when it has ended. --exit does not wait for that: it stops where the open \
+            transaction begins, and says so. --uncommitted prints all records at once.
+
             --format knows %t topic, %p partition, %o offset, %T time in ms, %k key, %v value, \
             %K and %S their lengths (-1 for null), %h headers, %% percent, and \\n, \\r, \\t, \\0 \
             and \\xHH. A null is printed as nothing.
@@ -37,6 +41,9 @@ struct Consume: ToolCommand {
 
     @Flag(name: .shortAndLong, help: "Exit at the end instead of waiting.")
     var exit = false
+
+    @Flag(help: "Also print the records of open and aborted transactions.")
+    var uncommitted = false
 
     @Option(name: .shortAndLong, help: "Exit after so many records.")
     var count: Int?
@@ -73,9 +80,18 @@ struct Consume: ToolCommand {
                 }
                 starts.append((name, start))
             }
-            let printing = Printing(format: format, limit: count, ends: exit ? ends : nil)
+            let printing = Printing(
+                format: format,
+                limit: count,
+                ends: exit ? ends : nil,
+                isCommittedOnly: !uncommitted
+            )
             guard !printing.isDone else { return }
-            let consumer = await Consumer(client, from: starts) { printing.take($0) }
+            var options = ConsumerOptions()
+            options.isCommittedOnly = !uncommitted
+            let consumer = await Consumer(client, from: starts, options: options) {
+                printing.take($0)
+            }
             let failure = await printing.finished()
             await consumer.stop()
             if let failure { throw failure }

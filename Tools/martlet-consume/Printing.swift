@@ -92,9 +92,11 @@ final class Printing: Sendable {
     }
 
     private let format: RecordFormat
+    private let isCommittedOnly: Bool
     private let state: Mutex<State>
 
-    init(format: RecordFormat, limit: Int?, ends: [PartitionName: Int64]?) {
+    init(format: RecordFormat, limit: Int?, ends: [PartitionName: Int64]?, isCommittedOnly: Bool) {
+        self.isCommittedOnly = isCommittedOnly
         self.format = format
         state = Mutex(State(left: limit ?? Int.max, ends: ends, isDone: ends?.isEmpty == true))
     }
@@ -120,7 +122,14 @@ final class Printing: Sendable {
         case .failed(_, let error):
             state.failure = error
             state.isDone = true
-        case .end: break
+        case .end(let name, let offset):
+            // Committed records end before the partition does while a transaction is open.
+            guard isCommittedOnly, state.ends?.removeValue(forKey: name) != nil else { return }
+            Terminal.say(
+                "martlet consume: \(name.topic)/\(name.partition) stops at offset \(offset), "
+                    + "because a transaction is open; --uncommitted prints the rest"
+            )
+            if state.ends?.isEmpty == true { state.isDone = true }
         case .batch(let batch):
             do throws(KafkaClientError) {
                 for record in try batch.records() where state.left > 0 {

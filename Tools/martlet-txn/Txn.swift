@@ -34,13 +34,26 @@ struct List: ToolCommand {
         help: ArgumentHelp(
             "Only in this state, such as Ongoing or PrepareCommit; may be repeated.",
             valueName: "state"
-        )
+        ),
+        transform: List.knownState
     )
     var state: [String] = []
 
     @OptionGroup var output: OutputOptions
 
     @OptionGroup var cluster: ClusterOptions
+
+    /// A state as Kafka writes it, from a word in any letter case.
+    private static func knownState(_ word: String) throws -> String {
+        let states = [
+            "Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort",
+            "Dead", "PrepareEpochFence",
+        ]
+        guard let state = states.first(where: { $0.lowercased() == word.lowercased() }) else {
+            throw ValidationError("the states are \(states.joined(separator: ", "))")
+        }
+        return state
+    }
 
     func perform() async throws {
         let known = try await cluster.withClient("martlet-txn") { client in
