@@ -145,7 +145,12 @@ extension ClusterTests {
                 let etc = try await desk.prepareMachine()
                 let folder = "\(desk.store)/machines/b1"
                 let before = readFile("\(etc)/brokerd.yaml")
+                let none = try await desk.cert("install", folder, "--etc", "empty")
+                #expect(none.exit == .status(1), "\(none.report)")
+                #expect(none.output.contains("/empty/tls/server.crt"), "\(none.report)")
+                try writeFile("\(etc)/other.yaml", "listeners:\n  client: 127.0.0.1:9093\n")
                 let installed = try await desk.cert("install", folder, "--etc", etc)
+                #expect(installed.errors.contains("port 9093 of"), "\(installed.report)")
                 #expect(installed.isSuccess, "\(installed.report)")
                 #expect(installed.output.contains("systemctl restart"), "\(installed.report)")
                 let after = readFile("\(etc)/brokerd.yaml")
@@ -254,6 +259,9 @@ extension ClusterTests {
                     let line = calm.output.split(separator: "\n").first { $0.contains("broker-1") }
                     #expect(line?.hasPrefix("127.0.0.1:") == true, "\(calm.report)")
                     #expect(try await status("30").exit == .status(1), "that of the server")
+                    _ = try await desk.done("revoke", "admin")
+                    let revoked = try await status("1")
+                    #expect(revoked.output.contains("revoked"), "\(revoked.report)")
                 }
             }
         }

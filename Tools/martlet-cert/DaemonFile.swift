@@ -33,7 +33,7 @@ struct DaemonFile {
 
     /// Adds the keys that are missing or off, or says which ones there are to add.
     ///
-    /// - Returns: whether the file has changed.
+    /// - Returns: whether the file has changed, or has to be changed by hand.
     func add(_ wanted: SettingsText, filesAt prefix: String) throws -> Bool {
         var new = settings
         let outcome = new.add(wanted, filesAt: prefix)
@@ -45,11 +45,30 @@ struct DaemonFile {
         if let problem = try problem(with: new.text) {
             Terminal.say("martlet cert install: \(path) stays as it is: \(problem)")
             Terminal.put("\nIt needs:\n\(wanted.text)\n")
-            return false
+            return true
         }
         try write(new.text, to: path)
         Terminal.put("\(path) has got \(outcome.changed.joined(separator: ", "))\n")
         return true
+    }
+
+    /// Warns of the ports that this file has got and that other settings in a folder use too.
+    func warnOfSharedPorts(_ wanted: SettingsText, in etc: String) throws {
+        let chosen = SettingsText(try SmallFiles.read(path) ?? "").ports.intersection(wanted.ports)
+        // Several names may be links to one file.
+        var seen: Set<String> = [SmallFiles.whole(path)]
+        for name in SmallFiles.names(in: etc) where name.hasSuffix(".yaml") {
+            let other = "\(etc)/\(name)"
+            guard seen.insert(SmallFiles.whole(other)).inserted,
+                let text = try? SmallFiles.read(other)
+            else { continue }
+            for port in SettingsText(text).ports.intersection(chosen).sorted() {
+                Terminal.say(
+                    "martlet cert install: warning: port \(port) of \(path) is also used by "
+                        + "\(other); change one of them, or only one of the two daemons can start"
+                )
+            }
+        }
     }
 
     /// What a daemon would say of the new settings.

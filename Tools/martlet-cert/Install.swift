@@ -14,6 +14,10 @@ struct Install: ToolCommand {
             it. The files go to /etc/martlet/tls, where only root and the daemons can read them. A \
             daemon's settings get the keys that they lack; what was chosen there stays as it is.
 
+            The settings must be called brokerd.yaml and controllerd.yaml, or brokerd-N.yaml and \
+            controllerd-N.yaml with the daemon's number. If there are none, it prints what they \
+            need and ends with 1. New listeners need a restart; new certificates only a reload.
+
             Daemons talk to each other with and without certificates at first (peer_tls.mode: \
             optional), so that they can be restarted one after another. Once all have \
             certificates, set it to on; a new cluster can begin so: --peers on.
@@ -50,9 +54,14 @@ struct Install: ToolCommand {
     @Flag(help: "Replace other keys without asking.")
     var yes = false
 
+    /// `--etc` as a whole path, because the daemons do not run in the current folder.
+    private var settingsFolder: String {
+        etc.hasPrefix("/") ? etc : SmallFiles.whole("\(SmallFiles.whole("."))/\(etc)")
+    }
+
     func perform() async throws {
         let files = try Self.files(in: folder)
-        let tls = "\(etc)/tls"
+        let tls = "\(settingsFolder)/tls"
         let others = try files.filter { name, text in
             guard name.hasSuffix(".key"), let old = try SmallFiles.read("\(tls)/\(name)") else {
                 return false
@@ -92,6 +101,14 @@ struct Install: ToolCommand {
             daemons,
             filesAt: asCredentials ? "credential:" : "\(tls)/"
         )
+        guard daemons.isEmpty || daemons.contains(where: { $0.file != nil }) else {
+            throw ToolFailure(
+                .refused,
+                "no settings were changed: \(etc) has no brokerd.yaml, brokerd-N.yaml, "
+                    + "controllerd.yaml or controllerd-N.yaml for these daemons",
+                advice: "Name their folder with --etc, or add the lines above by hand and restart."
+            )
+        }
         let restart = "systemctl restart brokerd (controllerd)"
         if asCredentials {
             Terminal.put("now: systemctl daemon-reload, and \(restart)\n")
@@ -163,7 +180,7 @@ struct Install: ToolCommand {
     /// Adds what the daemons' settings lack, or prints it.
     ///
     /// - Parameter prefix: what stands before the name of a file in the settings.
-    /// - Returns: whether a file was changed.
+    /// - Returns: whether a file was changed, or has to be changed by hand.
     private func installSettings(_ daemons: [Daemon], filesAt prefix: String) throws -> Bool {
         var isChanged = false
         for (name, text, file) in daemons {
@@ -173,10 +190,12 @@ struct Install: ToolCommand {
             )
             guard let file else {
                 Terminal.put("\n\(etc) has no settings for \(name). They need:\n\(fragment.text)\n")
+                isChanged = true
                 continue
             }
             if try file.add(fragment, filesAt: prefix) { isChanged = true }
         }
+        for (_, text, file) in daemons { try file?.warnOfSharedPorts(SettingsText(text), in: etc) }
         return isChanged
     }
 }

@@ -22,6 +22,14 @@ struct SettingsText {
     /// The value beside a key at the left edge; nil if there is no such key.
     func value(_ key: String) -> String? { place(of: key).map { Self.value(lines[$0.lowerBound]) } }
 
+    /// The ports of all listeners, whatever their hosts are.
+    var ports: Set<Int> {
+        let own = ["listeners", "client_listeners"].compactMap { place(of: $0) }
+            .flatMap { lines[$0] }
+            .filter { ["client", "peer", "http", "address"].contains(Self.name($0) ?? "") }
+        return Set(own.compactMap { Int(Self.value($0).split(separator: ":").last ?? "") })
+    }
+
     // MARK: Adding
 
     /// Adds keys with what belongs to them, as far as they are missing, off or empty.

@@ -13,7 +13,8 @@ struct Status: ToolCommand {
         discussion: """
             It looks into /etc/martlet/tls and the folder of `martlet cert init`, and asks the \
             brokers that the cluster names, the controllers of this machine's settings, and the \
-            addresses that are given. It ends with 1 if a certificate has ended or soon will.
+            addresses that are given. It ends with 1 if a certificate has ended or soon will, or \
+            if one that is installed or that a server shows is revoked.
             """
     )
 
@@ -57,21 +58,42 @@ struct Status: ToolCommand {
             return await group.reduce(into: []) { $0.append($1) }
         }
         rows += answers.sorted { $0.place < $1.place }
+        let revoked = revokedSerials()
+        for index in rows.indices {
+            rows[index].isRevoked = rows[index].serial.map { revoked.contains($0.lowercased()) }
+        }
         if output.isJSON(cluster) {
             try Terminal.put(json: rows)
         } else {
             show(rows)
         }
-        if rows.contains(where: { $0.daysLeft.map { $0 < within } ?? false }) {
-            throw ExitCode(ToolStatus.refused.rawValue)
-        }
+        if rows.contains(where: needsCare) { throw ExitCode(ToolStatus.refused.rawValue) }
+    }
+
+    /// Whether somebody has to do something about a certificate.
+    private func needsCare(_ row: CertificateRow) -> Bool {
+        guard row.isRevoked == true else { return row.daysLeft.map { $0 < within } ?? false }
+        // A revoked one stays in the folder of `martlet cert init`, where it does no harm.
+        return !["machines", "clients"].contains { row.place.hasPrefix("\(store.out)/\($0)/") }
+    }
+
+    /// The serial numbers in the authorities' lists and in those that are installed.
+    private func revokedSerials() -> Set<String> {
+        let lists = [
+            "\(store.out)/authorities/clients/revoked", "\(store.out)/authorities/peers/revoked",
+            "\(etc)/tls/client-revoked", "\(etc)/tls/peer-revoked",
+        ]
+        let lines = lists.compactMap { try? SmallFiles.read($0) }
+            .flatMap { $0.split(separator: "\n") }
+        return Set(lines.map { $0.prefix(while: \.isHexDigit).lowercased() })
     }
 
     private func show(_ rows: [CertificateRow]) {
         guard !rows.isEmpty else { return Terminal.put("there are no certificates\n") }
         var table = TextTable(["where", "of", "ends", "days"], rightAligned: [3])
         for row in rows {
-            let days = row.daysLeft.map { $0 < 0 ? "ended" : "\($0)" } ?? "-"
+            let left = row.daysLeft.map { $0 < 0 ? "ended" : "\($0)" } ?? "-"
+            let days = row.isRevoked == true ? "revoked" : left
             table.add([row.place, row.name ?? "-", row.ends ?? row.problem ?? "-", days])
         }
         Terminal.put(table.text)
@@ -140,6 +162,8 @@ struct CertificateRow: Encodable, Sendable {
     var ends: String?
     /// Negative if it has ended.
     var daysLeft: Int?
+    /// Whether it stands in a list of revoked certificates.
+    var isRevoked: Bool?
     /// Why there is nothing to show.
     var problem: String?
 
