@@ -52,6 +52,15 @@ extension ClusterTests {
                 #expect(list.output.contains("SCRAM-SHA-256, SCRAM-SHA-512"), "\(list.report)")
                 let absent = try await Self.run(cluster, "user", "delete", "nobody")
                 #expect(absent.errors.contains("no user 'nobody'"), "\(absent.report)")
+                let id = try await Self.run(
+                    cluster,
+                    "acl",
+                    "allow",
+                    "app",
+                    "--transactional-id",
+                    "t"
+                )
+                #expect(id.output.hasPrefix("app may write transactional-id:t\n"), "\(id.report)")
                 let deleted = try await Self.run(cluster, "user", "delete", "app")
                 #expect(deleted.output == "deleted user 'app'\n", "\(deleted.report)")
                 #expect(try await Self.run(cluster, "user", "list").output == "")

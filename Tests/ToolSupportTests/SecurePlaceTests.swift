@@ -29,6 +29,17 @@ import Testing
         #expect(text.contains("\nssl.truststore.type=PEM\nssl.truststore.location=/etc/ca.crt"))
     }
 
+    @Test func `a port for certificates is never given to a client with a password`() {
+        var place = place
+        place.usePasswordPorts(beside: [
+            Address(host: "b1", port: 9094), Address(host: "b1", port: 9104),
+        ])
+        #expect(place.bootstrap == "b1:9093,b1:9103")
+        place.usePasswordPorts(beside: [Address(host: "b1", port: 443)])
+        #expect(place.bootstrap == "b1:PORT")
+        #expect(place.note?.contains("fill in PORT") == true)
+    }
+
     @Test func `Python gets a dictionary`() {
         let plain = SecurePlace(bootstrap: "h:1", isEncrypted: false, authorities: nil)
         #expect(

@@ -20,12 +20,32 @@ public struct SecurePlace: Equatable, Sendable {
     public var isEncrypted: Bool
     /// The file with the authorities of the brokers' certificates; nil for those of the system.
     public var authorities: String?
+    /// What a person has to check or to fill in; nil if the addresses are known to be right.
+    public var note: String?
 
     /// Joins the three.
     public init(bootstrap: String, isEncrypted: Bool, authorities: String? = nil) {
         self.bootstrap = bootstrap
         self.isEncrypted = isEncrypted
         self.authorities = authorities
+    }
+
+    /// Takes the listeners for passwords that belong to listeners for certificates.
+    ///
+    /// A broker tells a client only of the listener that it came in by. So only the ports that
+    /// `martlet cert install` chooses are known: 9093 beside 9094, and 10 more for each further
+    /// broker on a machine.
+    mutating func usePasswordPorts(beside addresses: [Address]) {
+        let isKnown = addresses.allSatisfy { (9094..<9194).contains($0.port) && $0.port % 10 == 4 }
+        bootstrap = addresses.map { address in
+            let host = address.description.dropLast(String(address.port).count)
+            return "\(host)\(isKnown ? String(address.port - 1) : "PORT")"
+        }.joined(separator: ",")
+        note =
+            isKnown
+            ? "these are the ports for passwords that `martlet cert install` chooses; "
+                + "if you have changed client_listeners, change them here too"
+            : "fill in PORT: that of a listener with `sasl` in the brokers' client_listeners"
     }
 
     /// What stands where the password belongs.
@@ -81,15 +101,24 @@ public struct SecurePlace: Equatable, Sendable {
 extension ClusterOptions {
     /// Where the cluster is that these options choose, as other clients have to be told.
     public func securePlace() throws -> SecurePlace {
-        let bootstrap = try addresses().map(\.description).joined(separator: ",")
+        let addresses = try addresses()
+        let bootstrap = addresses.map(\.description).joined(separator: ",")
         guard let context = try usedContext(), let encryption = context.encryption else {
-            return SecurePlace(bootstrap: bootstrap, isEncrypted: false)
+            var place = SecurePlace(bootstrap: bootstrap, isEncrypted: false)
+            if try usedContext()?.login == nil {
+                place.note =
+                    "check the ports: they must be those of a listener with `sasl` in the "
+                    + "brokers' client_listeners"
+            }
+            return place
         }
         let security = ContextSecurity(context: context, file: Self.clientFile)
-        return SecurePlace(
+        var place = SecurePlace(
             bootstrap: bootstrap,
             isEncrypted: true,
             authorities: encryption.authorities.map(security.path)
         )
+        if context.login == nil { place.usePasswordPorts(beside: addresses) }
+        return place
     }
 }

@@ -143,6 +143,8 @@ extension KafkaClientError {
         case .refused(.topicAuthorizationFailed, _), .refused(.groupAuthorizationFailed, _),
             .refused(.clusterAuthorizationFailed, _):
             "`martlet acl explain USER OPERATION RESOURCE` says which rule decides."
+        case .refused(.transactionalIDAuthorizationFailed, _):
+            "`martlet acl allow USER --transactional-id ID` gives the right to use that id."
         case .refused(.topicAlreadyExists, _):
             "Use it as it is (--if-not-exists), or delete it first: martlet topic delete NAME"
         case .refused(.invalidConfig, let message?) where message.hasPrefix("Unknown topic config"):

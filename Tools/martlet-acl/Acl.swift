@@ -31,7 +31,8 @@ struct Allow: ToolCommand {
         usage: "martlet acl allow <user> [--read <topic> ...] [--group <group> ...] ...",
         discussion: """
             A producer needs --write, and a consumer --read and the --group that it belongs to. \
-            Who may read or write a topic may also see it.
+            Who may read or write a topic may also see it. A producer with transactions also needs \
+            its --transactional-id, and the --group whose offsets it commits.
 
             """ + notation
     )
@@ -141,7 +142,8 @@ struct List: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Only rules that count for this: a topic, group:NAME or cluster.",
+            "Only rules that count for this: a topic, group:NAME, transactional-id:NAME or "
+                + "cluster.",
             valueName: "resource"
         )
     )
@@ -181,10 +183,10 @@ struct Explain: ToolCommand {
         abstract: "Says whether a user may do something, and which rule decides.",
         usage: "martlet acl explain <user> <operation> <resource> [<option> ...]",
         discussion: """
-            For example: martlet acl explain app read orders. Other resources are group:NAME and \
-            cluster. Ends with 0 if the user may, and with 1 if not. Only rules are looked at: \
-            brokers whose settings say authorization: false ask for none, and super_users there \
-            may do everything.
+            For example: martlet acl explain app read orders. Other resources are group:NAME, \
+            transactional-id:NAME and cluster. Ends with 0 if the user may, and with 1 if not. \
+            Only rules are looked at: brokers whose settings say authorization: false ask for \
+            none, and super_users there may do everything.
             """
     )
 
@@ -194,7 +196,7 @@ struct Explain: ToolCommand {
     @Argument(help: "What the user wants to do, such as read, write or describe.")
     var operation: OperationArgument
 
-    @Argument(help: "A topic, group:NAME or cluster.")
+    @Argument(help: "A topic, group:NAME, transactional-id:NAME or cluster.")
     var resource: ResourceArgument
 
     @Option(help: ArgumentHelp("The address from which the user calls.", valueName: "ip"))

@@ -30,6 +30,13 @@ struct RightsOptions: ParsableArguments {
     var group: [GroupArgument] = []
 
     @Option(
+        name: .customLong("transactional-id"),
+        parsing: .upToNextOption,
+        help: ArgumentHelp("Transactional ids to use: write and describe.", valueName: "id")
+    )
+    var transactionalID: [TransactionalIDArgument] = []
+
+    @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp("Operations on what --on names.", valueName: "operation")
     )
@@ -51,7 +58,7 @@ struct RightsOptions: ParsableArguments {
     /// Whether nothing is named.
     var isEmpty: Bool {
         read.isEmpty && write.isEmpty && create.isEmpty && group.isEmpty && operation.isEmpty
-            && on.isEmpty && host == nil
+            && transactionalID.isEmpty && on.isEmpty && host == nil
     }
 
     /// Refuses a command line that names no right, or half of one.
@@ -60,7 +67,10 @@ struct RightsOptions: ParsableArguments {
             throw ValidationError("--operation says what, and --on with what: give both")
         }
         guard !rules(.allow, "").isEmpty else {
-            throw ValidationError("which rights? --read, --write, --create, --group or --operation")
+            throw ValidationError(
+                "which rights? --read, --write, --create, --group, --transactional-id or "
+                    + "--operation"
+            )
         }
     }
 
@@ -71,6 +81,8 @@ struct RightsOptions: ParsableArguments {
         wanted += group.map { (.read, $0.value) }
         wanted += write.map { (.write, $0.value) }
         wanted += create.map { (.create, $0.value) }
+        wanted += transactionalID.map { (.write, $0.value) }
+        wanted += transactionalID.map { (.describe, $0.value) }
         for operation in operation { wanted += on.map { (operation.value, $0) } }
         return wanted.map { operation, resource in
             AccessRule(
@@ -115,6 +127,16 @@ struct TopicArgument: ExpressibleByArgument {
         guard let value = ResourceArgument(.topic, argument),
             value.resource.name == AccessRule.wildcard || TopicName(value.resource.name) != nil
         else { return nil }
+        self.value = value
+    }
+}
+
+/// A producer's transactional id, or how ids begin.
+struct TransactionalIDArgument: ExpressibleByArgument {
+    let value: ResourceArgument
+
+    init?(argument: String) {
+        guard let value = ResourceArgument(.transactionalID, argument) else { return nil }
         self.value = value
     }
 }

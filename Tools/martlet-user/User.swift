@@ -141,11 +141,22 @@ struct Delete: ToolCommand {
             let outcomes = try await client.delete(users: try await known(users, client))
             for outcome in outcomes where outcome.error == nil {
                 print("deleted user '\(outcome.name)'")
+                await tellOfRules(of: outcome.name, client)
             }
             guard let failed = outcomes.first(where: { $0.error != nil }) else { return }
             Terminal.say("martlet user: cannot delete '\(failed.name)'")
             if let error = failed.error { throw error }
         }
+    }
+
+    /// Says how many rules still name a user; nothing if the rules may not be read.
+    private func tellOfRules(of user: String, _ client: ClusterClient) async {
+        let filter = AccessRuleFilter(principal: "User:\(user)")
+        guard let count = try? await client.accessRules(filter).count, count > 0 else { return }
+        let rules =
+            count == 1 ? "1 rule of '\(user)' remains" : "\(count) rules of '\(user)' remain"
+        Terminal.say("martlet user: \(rules), and would hold for a new user of that name")
+        Terminal.say("  To remove all: martlet acl remove \(user) --all")
     }
 }
 
@@ -193,6 +204,10 @@ struct Config: ToolCommand {
         discussion: """
             Brokers and certificates are those of the context. The password is left for you to \
             fill in. For kcat: martlet user config app > app.conf, and kcat -F app.conf -L.
+
+            If the context has no password, its listener may take none. For the port for \
+            certificates that `martlet cert install` chooses (9094), that for passwords is printed \
+            (9093); for any other, PORT is left for you to fill in.
             """
     )
 
@@ -201,7 +216,10 @@ struct Config: ToolCommand {
 
     @Option(
         name: .customLong("for"),
-        help: "The client: kcat, confluent-kafka and most others are made of librdkafka."
+        help: """
+            The client: librdkafka is for kcat, confluent-kafka and most others, java for Kafka's \
+            own, and python for kafka-python.
+            """
     )
     var client = KafkaClientKind.librdkafka
 
@@ -215,6 +233,7 @@ struct Config: ToolCommand {
     func perform() async throws {
         let place = try cluster.securePlace()
         print(place.settings(of: user, mechanism: mechanism.mechanism, for: client))
+        if let note = place.note { Terminal.say("martlet user config: \(note)") }
     }
 }
 
