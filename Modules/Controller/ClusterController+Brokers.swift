@@ -52,6 +52,8 @@ extension ClusterController {
         // Noted before the commit: a tick between the commit and its event must not count the
         // silence of the earlier session against this one.
         self.leaderState?.tracker.heard(id, at: clock.now)
+        // The same tick must not wait for this broker to say which feature level it knows.
+        self.leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         do {
             _ = try await proposer.propose(.registerBroker(registration))
         } catch {
@@ -61,8 +63,6 @@ extension ClusterController {
         }
         self.leaderState?.tracker.heard(id, at: clock.now)
         self.leaderState?.tracker.reached(request.logs, id, in: request.session)
-        // So a new cluster can raise its feature level before the first heartbeats.
-        self.leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         return try registered(id)
     }
 

@@ -61,6 +61,14 @@ import Testing
     @Test func `a new cluster does not wait for heartbeats`() async throws {
         let newest = FeatureLevel.newest
         let world = await world(controller: newest)
+        let (controller, store) = (world.controller, world.log.store)
+        // A tick may come between the commit of the registration and its answer.
+        world.log.connect { event in
+            if store.metadata.broker(1) != nil {
+                #expect(await controller.leaderState?.tracker.featureLevel(of: 1) == newest)
+            }
+            await controller.handle(event)
+        }
         _ = try await world.controller.register(
             RegisterBrokerRequest(
                 clientHost: "b1",
