@@ -29,6 +29,10 @@ enum FindCoordinatorHandler {
             keys.filter { !request.allows(.describe, isGroup ? .group($0) : .transactionalID($0)) }
         )
         guard isGroup || broker.servesTransactions || refused.count == keys.count else {
+            // Without any metadata nobody can say that the cluster is too old.
+            guard broker.metadata.version > 0 else {
+                return refuse(.coordinatorNotAvailable, "this broker has not joined a cluster yet")
+            }
             broker.refuseTransactions(of: request.connection)
             let error = Transactions.searchError(for: request.connection.softwareName)
             return refuse(error, Transactions.refusal)

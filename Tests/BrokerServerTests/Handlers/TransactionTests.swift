@@ -33,6 +33,13 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a broker that knows no cluster lets the search go on`() async throws {
+        let broker = try await TestBroker.start(answers: false)
+        let answer = try await find(try await broker.client())
+        #expect(answer.errorCode == KafkaError.coordinatorNotAvailable.rawValue)
+        try await broker.stop()
+    }
+
     @Test func `Java's client gets an error whose words it shows`() async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()
