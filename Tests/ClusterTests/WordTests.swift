@@ -148,7 +148,8 @@ extension ClusterTests {
                         output: json
                     """
                 let script = """
-                    mkdir -p martlet && cat > martlet/client.yaml && export XDG_CONFIG_HOME=$PWD
+                    export XDG_CONFIG_HOME='\(cluster.directory)' && cd "$XDG_CONFIG_HOME" || exit
+                    mkdir martlet && cat > martlet/client.yaml
                     "$1" topic create t --bootstrap "$2" && "$1" topic list --context here &&
                         MARTLET_CONTEXT=here "$1" topic list && "$1" topic list --bootstrap "$2"
                     "$1" topic list --context hree

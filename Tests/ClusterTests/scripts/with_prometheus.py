@@ -4,11 +4,13 @@
                                               verb's executable, daemons answer on the ports
 """
 import json
+import os
 import pathlib
 import re
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.parse
 import urllib.request
@@ -184,9 +186,11 @@ def free_port():
         return one.getsockname()[1]
 
 
-rules = run(METRICS, "alerts")
-pathlib.Path("rules.yaml").write_text(rules)
-run(BIN / "promtool", "check", "rules", "rules.yaml")
-judge_rules(re.findall(r"alert: 'Martlet(\w+)'", rules))
-judge_dashboard()
-judge_daemons(free_port())
+with tempfile.TemporaryDirectory() as folder:
+    os.chdir(folder)
+    rules = run(METRICS, "alerts")
+    pathlib.Path("rules.yaml").write_text(rules)
+    run(BIN / "promtool", "check", "rules", "rules.yaml")
+    judge_rules(re.findall(r"alert: 'Martlet(\w+)'", rules))
+    judge_dashboard()
+    judge_daemons(free_port())
