@@ -123,7 +123,10 @@ struct BrokerTracker {
 
     /// Forgets what an earlier session of a broker reported.
     mutating func restarted(_ broker: BrokerID, at now: Duration) {
-        entries[broker] = Entry(lastHeard: now)
+        var new = Entry(lastHeard: now)
+        // The new session has said it when it asked to be registered.
+        new.featureLevel = entries[broker]?.featureLevel
+        entries[broker] = new
     }
 
     /// Whether a broker was heard recently enough to count as online.
