@@ -15,7 +15,7 @@ package struct CommandResult: Sendable {
     package var report: String { "\(exit)\n\(output)\(errors)" }
 }
 
-/// Runs a command to its end.
+/// Runs a command to its end, in a directory that also takes its input and output meanwhile.
 ///
 /// - Throws: when it cannot be started, or does not end in time; it is killed then.
 package func runCommand(
@@ -31,8 +31,8 @@ package func runCommand(
     defer { for file in files { unlink(file) } }
     if let input { try writeFile(files[0], input) }
     let child = try ChildProcess(
-        program,
-        arguments,
+        "env",
+        ["--chdir", directory, program] + arguments,
         environment: commandEnvironment(),
         input: input == nil ? "/dev/null" : files[0],
         output: files[1],

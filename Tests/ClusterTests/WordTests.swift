@@ -148,8 +148,7 @@ extension ClusterTests {
                         output: json
                     """
                 let script = """
-                    export XDG_CONFIG_HOME='\(cluster.directory)' && cd "$XDG_CONFIG_HOME" || exit
-                    mkdir martlet && cat > martlet/client.yaml
+                    mkdir -p martlet && cat > martlet/client.yaml && export XDG_CONFIG_HOME=$PWD
                     "$1" topic create t --bootstrap "$2" && "$1" topic list --context here &&
                         MARTLET_CONTEXT=here "$1" topic list && "$1" topic list --bootstrap "$2"
                     "$1" topic list --context hree
