@@ -250,7 +250,15 @@ class Cluster:
         configs = {key.replace("_", "."): str(value) for key, value in configs.items()}
         new = NewTopic(topic, partitions, copies, config=configs)
         admin = AdminClient(self.client, logger=QUIET)
-        until("three brokers are known", lambda: len(admin.list_topics(timeout=10).brokers) == 3)
+
+        def brokers():
+            try:
+                return len(admin.list_topics(timeout=10).brokers)
+            except KafkaException:
+                # In a new cluster a broker may know none yet, not even itself.
+                return 0
+
+        until("three brokers are known", lambda: brokers() == 3)
         try:
             admin.create_topics([new], operation_timeout=60)[topic].result()
         except KafkaException as error:
