@@ -50,10 +50,19 @@ public enum ApiKey: Int16, Sendable, CaseIterable {
     case unregisterBroker = 64
     case describeTransactions = 65
     case listTransactions = 66
+    case consumerGroupHeartbeat = 68
+    case consumerGroupDescribe = 69
     case listConfigResources = 74
     case describeTopicPartitions = 75
+    case shareGroupHeartbeat = 76
+    case shareGroupDescribe = 77
+    case shareFetch = 78
+    case shareAcknowledge = 79
     case addRaftVoter = 80
     case removeRaftVoter = 81
+    case describeShareGroupOffsets = 90
+    case alterShareGroupOffsets = 91
+    case deleteShareGroupOffsets = 92
     case scrubTopic = 10000
     case balanceCluster = 10001
     case describeChanges = 10002
@@ -130,10 +139,19 @@ public enum KafkaVersions {
         case .unregisterBroker: UnregisterBrokerRequest.versions
         case .describeTransactions: DescribeTransactionsRequest.versions
         case .listTransactions: ListTransactionsRequest.versions
+        case .consumerGroupHeartbeat: ConsumerGroupHeartbeatRequest.versions
+        case .consumerGroupDescribe: ConsumerGroupDescribeRequest.versions
         case .listConfigResources: ListConfigResourcesRequest.versions
         case .describeTopicPartitions: DescribeTopicPartitionsRequest.versions
+        case .shareGroupHeartbeat: ShareGroupHeartbeatRequest.versions
+        case .shareGroupDescribe: ShareGroupDescribeRequest.versions
+        case .shareFetch: ShareFetchRequest.versions
+        case .shareAcknowledge: ShareAcknowledgeRequest.versions
         case .addRaftVoter: AddRaftVoterRequest.versions
         case .removeRaftVoter: RemoveRaftVoterRequest.versions
+        case .describeShareGroupOffsets: DescribeShareGroupOffsetsRequest.versions
+        case .alterShareGroupOffsets: AlterShareGroupOffsetsRequest.versions
+        case .deleteShareGroupOffsets: DeleteShareGroupOffsetsRequest.versions
         case .scrubTopic: ScrubTopicRequest.versions
         case .balanceCluster: BalanceClusterRequest.versions
         case .describeChanges: DescribeChangesRequest.versions
@@ -165,6 +183,10 @@ public enum KafkaVersions {
             .updateFeatures, .unregisterBroker, .listConfigResources, .describeProducers,
             .describeTopicPartitions, .describeTransactions, .listTransactions, .addRaftVoter,
             .removeRaftVoter, .scrubTopic, .balanceCluster, .describeChanges:
+            0
+        case .consumerGroupHeartbeat, .consumerGroupDescribe, .shareGroupHeartbeat,
+            .shareGroupDescribe, .shareFetch, .shareAcknowledge, .describeShareGroupOffsets,
+            .alterShareGroupOffsets, .deleteShareGroupOffsets:
             0
         case .saslHandshake, .offsetDelete: .max
         }

@@ -7,7 +7,7 @@ public enum FeatureLevel {
     /// The first release that knows each level, beginning with level 1; new levels are added at the
     /// end.
     private static let releases = [
-        "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0",
+        "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
     ]
 
     /// From this level on, the logs of partitions contain commands: where a segment ends, and which
@@ -65,6 +65,15 @@ public enum FeatureLevel {
 
     /// From this level on, the logs of partitions contain transactions and their markers.
     public static let transactions = 8
+
+    /// From this level on, there are consumer groups whose coordinator assigns the partitions.
+    public static let consumerProtocol = 9
+
+    /// From this level on, there are share groups, and the logs of partitions contain their state.
+    public static let shareGroups = 9
+
+    /// From this level on, messages may be delayed, tried again, and become dead letters.
+    public static let delays = 9
 
     /// The highest level that this release knows.
     public static var newest: Int { releases.count }

@@ -90,12 +90,21 @@ public enum KafkaError: Int16, Error, Sendable, CaseIterable {
     case inconsistentClusterID = 104
     case transactionalIDNotFound = 105
     case fetchSessionTopicIDError = 106
+    case fencedMemberEpoch = 110
+    case unreleasedInstanceID = 111
+    case unsupportedAssignor = 112
+    case staleMemberEpoch = 113
     case mismatchedEndpointType = 114
     case unsupportedEndpointType = 115
     case transactionAbortable = 120
+    case invalidRecordState = 121
+    case shareSessionNotFound = 122
+    case invalidShareSessionEpoch = 123
     case duplicateVoter = 126
     case voterNotFound = 127
+    case invalidRegularExpression = 128
     case rebootstrapRequired = 129
+    case shareSessionLimitReached = 133
 
     /// Whether a client may send the same request again, perhaps elsewhere, and succeed.
     public var isRetriable: Bool {
@@ -107,7 +116,8 @@ public enum KafkaError: Int16, Error, Sendable, CaseIterable {
             .concurrentTransactions, .kafkaStorageError, .fetchSessionIDNotFound,
             .invalidFetchSessionEpoch, .fencedLeaderEpoch, .unknownLeaderEpoch,
             .offsetNotAvailable, .preferredLeaderNotAvailable, .unstableOffsetCommit,
-            .throttlingQuotaExceeded, .unknownTopicID, .fetchSessionTopicIDError:
+            .throttlingQuotaExceeded, .unknownTopicID, .fetchSessionTopicIDError,
+            .shareSessionNotFound, .invalidShareSessionEpoch, .shareSessionLimitReached:
             true
         default: false
         }

@@ -7,7 +7,9 @@ import Testing
     static let columnsMax = 100
 
     /// Files that may pass a limit, each with its own limit and reason; the numbers may only fall.
-    static let exceptions: [String: (lines: Int, reason: String)] = [:]
+    static let exceptions: [String: (lines: Int, reason: String)] = [
+        "Package.swift": (560, "SwiftPM reads the list of all targets from this one file")
+    ]
 
     let repository = Repository.here
 
