@@ -68,7 +68,9 @@ struct Emitter {
             $0.reader(fields, scope)
             $0.line()
             $0.writer(fields, scope)
-            for field in fields where field.isStructure {
+            // Two fields may have the same structure.
+            var written: Set<String> = []
+            for field in fields where field.isStructure && written.insert(field.type).inserted {
                 $0.line()
                 $0.line("/// One of `\(field.name)`.")
                 $0.structure(field.type, field.fields, field.versions, isMessage: false)

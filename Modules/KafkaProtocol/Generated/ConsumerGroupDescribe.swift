@@ -234,60 +234,6 @@ public struct ConsumerGroupDescribeResponse: KafkaMessage {
                     }
                 }
             }
-
-            /// One of `targetAssignment`.
-            public struct Assignment: Equatable, Sendable {
-                /// `topicPartitions`, in all versions.
-                public var topicPartitions: [TopicPartitions] = []
-
-                /// All fields at their defaults.
-                public init() {}
-
-                /// Reads the fields of a version; the version must be in range.
-                public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
-                    let flexible = true
-                    topicPartitions = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try TopicPartitions(reading: &inner, version: version) }
-                    if flexible { try reader.skipTaggedFields() }
-                }
-
-                /// Writes the fields of a version; the version must be in range.
-                public func write(to writer: inout KafkaWriter, version: Int16) {
-                    let flexible = true
-                    writer.writeArray(topicPartitions, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
-                    if flexible { writer.writeUnsignedVarint(0) }
-                }
-
-                /// One of `topicPartitions`.
-                public struct TopicPartitions: Equatable, Sendable {
-                    /// `topicId`, in all versions.
-                    public var topicId: UniqueID = .zero
-                    /// `topicName`, in all versions.
-                    public var topicName: String = ""
-                    /// `partitions`, in all versions.
-                    public var partitions: [Int32] = []
-
-                    /// All fields at their defaults.
-                    public init() {}
-
-                    /// Reads the fields of a version; the version must be in range.
-                    public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
-                        let flexible = true
-                        topicId = try reader.readUUID()
-                        topicName = try reader.readString(flexible: flexible)
-                        partitions = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try inner.readInteger(as: Int32.self) }
-                        if flexible { try reader.skipTaggedFields() }
-                    }
-
-                    /// Writes the fields of a version; the version must be in range.
-                    public func write(to writer: inout KafkaWriter, version: Int16) {
-                        let flexible = true
-                        writer.writeUUID(topicId)
-                        writer.writeString(topicName, flexible: flexible)
-                        writer.writeArray(partitions, flexible: flexible) { inner, item in inner.writeInteger(item) }
-                        if flexible { writer.writeUnsignedVarint(0) }
-                    }
-                }
-            }
         }
     }
 }
