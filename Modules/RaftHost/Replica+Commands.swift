@@ -30,6 +30,7 @@ extension Replica {
         switch LogCommand(row, payload.copyBytes()) {
         case .endSegment: saveState(after: row)
         case .trim: manager.forgetRecords(of: self)
+        case .note: break
         case nil: preconditionFailure("group \(id): the log took an unknown command")
         }
     }

@@ -40,12 +40,11 @@ struct EntryPlacement: Sendable {
         if payload.count > 0 {
             if entry.type != .normal {
                 flags = .side
-            } else if payload.count < BatchPayload.bytesMin {
-                flags = try self.flags(ofCommand: entry)
-            } else {
-                let batch = try batch(in: entry, at: place.nextOffset)
+            } else if let batch = try batch(in: entry, at: place.nextOffset) {
                 payload = Payload(batch)
                 (count, timestamp) = (batch.offsetCount, batch.maxTimestamp)
+            } else {
+                flags = try self.flags(ofCommand: entry)
             }
         }
         var crc: UInt32 = 0
@@ -75,20 +74,21 @@ struct EntryPlacement: Sendable {
     private func flags(ofCommand entry: Entry) throws(RaftLogError) -> EntryFlags {
         switch LogCommand(entry.payload.copyBytes()) {
         case .endSegment: return [.side, .endsSegment]
-        case .trim: return .side
+        case .trim, .note: return .side
         case nil:
             throw malformed(entry.index, "neither a record batch nor a command that is known here")
         }
     }
 
-    private func batch(in entry: Entry, at offset: Offset) throws(RaftLogError) -> BatchPayload {
+    /// The record batch in an entry; nil if its payload is none.
+    private func batch(in entry: Entry, at offset: Offset) throws(RaftLogError) -> BatchPayload? {
         let batch: BatchPayload
         if let known = entry.payload.storage as? BatchPayload {
             batch = known
         } else if let parsed = BatchPayload(bytes: entry.payload.copyBytes()) {
             batch = parsed
         } else {
-            throw malformed(entry.index, "the payload is no record batch")
+            return nil
         }
         guard batch.baseOffset == offset else {
             throw malformed(entry.index, "base offset \(batch.baseOffset) instead of \(offset)")

@@ -5,7 +5,8 @@ public import Raft
 ///
 /// It is an entry without records. Releases before 0.3.0 cannot read it, so it is written only when
 /// the whole cluster can.
-/// - Shape: kind 8, time or offset 8, little endian; always shorter than a record batch.
+/// - Shape: kind 8, time or offset 8, little endian; shorter than a record batch. A note has 12
+///   bytes of 255, with which no record batch begins, and then its own bytes.
 public enum LogCommand: Equatable, Sendable {
     /// The segment ends here: every replica begins a new one and saves the state that it has then.
     ///
@@ -13,6 +14,11 @@ public enum LogCommand: Equatable, Sendable {
     case endSegment(time: Int64)
     /// The records before an offset are forgotten.
     case trim(Offset)
+    /// Bytes that only the state machine understands; releases before 0.9.0 cannot read them.
+    case note([UInt8])
+
+    /// Stands where a record batch has its offset and its length.
+    private static let noteMark = [UInt8](repeating: 255, count: 12)
 
     /// The payload of the entry.
     public var payload: Payload {
@@ -24,12 +30,17 @@ public enum LogCommand: Equatable, Sendable {
         case .trim(let offset):
             writer.put(UInt64(2))
             writer.put(offset.rawValue)
+        case .note(let bytes): return Payload(Self.noteMark + bytes)
         }
         return Payload(writer.bytes)
     }
 
     /// Reads the payload of an entry without records; nil when this release does not know it.
     public init?(_ bytes: [UInt8]) {
+        if bytes.starts(with: Self.noteMark) {
+            self = .note(Array(bytes.dropFirst(Self.noteMark.count)))
+            return
+        }
         var reader = ByteReader(bytes)
         guard let kind = try? reader.take(UInt64.self), let value = try? reader.take(Int64.self),
             reader.left == 0

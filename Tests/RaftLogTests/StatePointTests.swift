@@ -61,6 +61,11 @@ import Testing
             #expect(LogCommand(command.payload.copyBytes()) == command)
             #expect(command.payload.count < BatchPayload.bytesMin)
         }
+        for count in [0, 4, 49, 5_000] {
+            let note = LogCommand.note([UInt8](repeating: 2, count: count))
+            #expect(LogCommand(note.payload.copyBytes()) == note)
+            #expect(BatchPayload(bytes: note.payload.copyBytes()) == nil)
+        }
         #expect(LogCommand([]) == nil)
         #expect(LogCommand([UInt8](repeating: 0, count: 16)) == nil)
         #expect(LogCommand(LogCommand.trim(8).payload.copyBytes() + [0]) == nil)

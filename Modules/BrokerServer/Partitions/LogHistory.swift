@@ -83,6 +83,7 @@ struct LogHistory: Equatable, Sendable {
                 bytes &-= first.bytes
                 ended.removeFirst()
             }
+        case .note: break
         }
     }
 

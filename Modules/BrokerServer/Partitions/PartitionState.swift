@@ -9,9 +9,18 @@ import RaftLog
 ///
 /// - Shape: version 4, high watermark 8, accepted target 8; the history: start 8, count 4, ended
 ///   segments and the open one of 32 each; the producers: last lost entry 8, count 4, each with id
-///   8, epoch 2, index 8, count 1, batches of 16; in version 2 the transactions: see
-///   `TransactionHistory`; then batches of group records, each after its length 4. Big endian.
+///   8, epoch 2, index 8, count 1, batches of 16; from version 2 on the transactions: see
+///   `TransactionHistory`; in version 3 the sections: count 1, each with tag 1, length 4 and its
+///   bytes; then batches of group records, each after its length 4. Big endian.
 struct PartitionState: Sendable {
+    /// A part that only some partitions have.
+    ///
+    /// Its number is also the first byte of the notes in the log that change it.
+    enum Section: UInt8, CaseIterable, Sendable {
+        /// What share groups have done with the records.
+        case shares = 1
+    }
+
     var highWatermark: Offset
     var acceptedTarget: MetadataVersion
     var history: LogHistory
@@ -19,17 +28,21 @@ struct PartitionState: Sendable {
     /// The records that say what groups or transactional ids have stored; made when the state is
     /// encoded.
     var groups: @Sendable () -> [[UInt8]] = { [] }
+    /// The sections that this partition has; made when the state is encoded.
+    var sections: [Section: @Sendable () -> [UInt8]] = [:]
 
     /// The first one, which is written as long as the log has no transactions: older releases know
     /// no other.
     private static let version: UInt32 = 1
     private static let versionWithTransactions: UInt32 = 2
+    private static let versionWithSections: UInt32 = 3
 
     func encoded() -> [UInt8] {
         var buffer = ByteBuffer()
-        let hasTransactions = producers.hasTransactions
+        var version = producers.hasTransactions ? Self.versionWithTransactions : Self.version
+        if !sections.isEmpty { version = Self.versionWithSections }
         buffer.writeMultipleIntegers(
-            hasTransactions ? Self.versionWithTransactions : Self.version,
+            version,
             highWatermark.rawValue,
             acceptedTarget.rawValue,
             history.start.rawValue,
@@ -44,12 +57,38 @@ struct PartitionState: Sendable {
             )
         }
         producers.write(to: &buffer)
-        if hasTransactions { producers.writeTransactions(to: &buffer) }
+        if version >= Self.versionWithTransactions { producers.writeTransactions(to: &buffer) }
+        if version >= Self.versionWithSections { writeSections(to: &buffer) }
         for batch in groups() {
             buffer.writeInteger(UInt32(batch.count))
             buffer.writeBytes(batch)
         }
         return Array(buffer.readableBytesView)
+    }
+
+    private func writeSections(to buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt8(sections.count))
+        for section in Section.allCases {
+            guard let bytes = sections[section]?() else { continue }
+            buffer.writeMultipleIntegers(section.rawValue, UInt32(bytes.count))
+            buffer.writeBytes(bytes)
+        }
+    }
+
+    /// Nil if they are not whole, or one of them is not known to this release.
+    private static func readSections(
+        _ buffer: inout ByteBuffer
+    ) -> [Section: @Sendable () -> [UInt8]]? {
+        guard let count = buffer.readInteger(as: UInt8.self) else { return nil }
+        var sections: [Section: @Sendable () -> [UInt8]] = [:]
+        for _ in 0..<count {
+            guard let (tag, size) = buffer.readMultipleIntegers(as: (UInt8, UInt32).self),
+                let section = Section(rawValue: tag),
+                let bytes = buffer.readBytes(length: Int(size))
+            else { return nil }
+            sections[section] = { bytes }
+        }
+        return sections
     }
 
     /// Reads a state; nil when it is none that this release knows.
@@ -61,7 +100,7 @@ struct PartitionState: Sendable {
             let (version, watermark, target, start, count) = buffer.readMultipleIntegers(
                 as: (UInt32, Int64, UInt64, Int64, UInt32).self
             ),
-            version == Self.version || version == Self.versionWithTransactions,
+            (Self.version...Self.versionWithSections).contains(version),
             watermark >= 0, start >= 0,
             Int(count) < buffer.readableBytes / 32
         else { return nil }
@@ -86,8 +125,9 @@ struct PartitionState: Sendable {
             let producers = ProducerState(
                 reading: &buffer,
                 producersMax: producersMax,
-                hasTransactions: version == Self.versionWithTransactions
-            )
+                hasTransactions: version >= Self.versionWithTransactions
+            ),
+            let sections = version >= Self.versionWithSections ? Self.readSections(&buffer) : [:]
         else { return nil }
         var batches: [[UInt8]] = []
         while buffer.readableBytes > 0 {
@@ -100,6 +140,7 @@ struct PartitionState: Sendable {
         acceptedTarget = MetadataVersion(target)
         history = LogHistory(start: Offset(start), ended: segments, open: open)
         self.producers = producers
+        self.sections = sections
         let read = batches
         groups = { read }
     }
