@@ -2,7 +2,7 @@ import InterBrokerProtocol
 import Metadata
 import Model
 
-// What holds for all brokers: settings that change while they run, and the quotas of clients.
+// What holds on all brokers: their settings, those of groups, and the quotas of clients.
 extension ClusterController {
     /// Changes settings of all brokers.
     func alterBrokers(_ change: ConfigChange, validateOnly: Bool) async throws(RequestFailure) {
@@ -34,6 +34,36 @@ extension ClusterController {
         }
         guard !validateOnly, configs != metadata.brokerConfigs else { return }
         try await commitForTopic(.changeBrokerConfigs(delta))
+    }
+
+    /// Changes settings of a group, which need not exist.
+    func alterGroup(_ change: ConfigChange, validateOnly: Bool) async throws(RequestFailure) {
+        let metadata = store.metadata
+        try require(FeatureLevel.groupConfigs, in: metadata)
+        let bytesMax = ClusterMetadata.configuredGroupBytesMax
+        guard (1...bytesMax).contains(change.name.utf8.count) else {
+            throw RequestFailure(
+                .invalidRequest,
+                "The name of a group with settings has 1 to \(bytesMax) bytes."
+            )
+        }
+        for key in change.removed + change.set.keys.sorted() where GroupConfig.named(key) == nil {
+            throw RequestFailure(.invalidConfig, GroupConfig.unknown(key))
+        }
+        let before = metadata.configs(ofGroup: change.name)
+        let delta = ConfigDelta(
+            set: TopicConfigs(change.set.map { ConfigEntry($0.key, $0.value) }),
+            removed: before.entries.map(\.key).filter { change.removed.contains($0) }
+        )
+        var configs = before
+        delta.apply(to: &configs)
+        if let refusal = GroupConfig.refusal(of: configs) {
+            throw RequestFailure(.invalidConfig, refusal)
+        }
+        guard !validateOnly, configs != before else { return }
+        try await commitForTopic(
+            .changeGroupConfigs(GroupConfigChange(group: change.name, configs: delta))
+        )
     }
 
     /// Changes how much clients may ask of each broker.

@@ -317,7 +317,7 @@ extension ClusterController {
         }
     }
 
-    /// Changes settings of topics, or of all brokers.
+    /// Changes settings of topics, of groups, or of all brokers.
     func alterConfigs(
         _ request: ControllerAlterConfigsRequest
     ) async throws(Refusal) -> ControllerAlterConfigsResponse {
@@ -345,8 +345,14 @@ extension ClusterController {
         if change.resourceType == 4 {
             return try await alterBrokers(change, validateOnly: validateOnly)
         }
+        if change.resourceType == 32 {
+            return try await alterGroup(change, validateOnly: validateOnly)
+        }
         guard change.resourceType == 2 else {
-            throw RequestFailure(.invalidRequest, "Only topics and brokers can be configured.")
+            throw RequestFailure(
+                .invalidRequest,
+                "Only topics, groups and brokers can be configured."
+            )
         }
         guard let topic = TopicName(change.name).flatMap({ store.metadata.topic($0) }) else {
             throw RequestFailure(

@@ -124,7 +124,9 @@ enum TopicValidation {
             case .partitionCountDiffers: .invalidPartitions
             case .unknownGroup: .unknownTopicOrPartition
             case .notReassigned: .noReassignmentInProgress
-            case .tooManyQuotas, .tooManyAccessRules, .tooManyUsers: .policyViolation
+            case .tooManyQuotas, .tooManyAccessRules, .tooManyUsers, .tooManyConfiguredGroups:
+                .policyViolation
+            case .invalidGroupConfigs: .invalidConfig
             case .invalidUser: .unacceptableCredential
             default: .unknownServerError
             }

@@ -69,6 +69,10 @@ extension MetadataCommand {
         case .changeBrokerConfigs(let delta):
             let text = "Changed the settings of all brokers: \(Self.describe(delta))"
             return (.settingChanged, .alterConfigs, .cluster, text)
+        case .changeGroupConfigs(let change):
+            let text =
+                "Changed the settings of group \(change.group): \(Self.describe(change.configs))"
+            return (.settingChanged, .alterConfigs, .group(change.group), text)
         case .changeClientQuota(let change):
             func name(_ subject: QuotaSubject) -> String { subject.name ?? "(any other)" }
             let clients = [

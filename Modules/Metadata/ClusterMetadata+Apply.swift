@@ -41,6 +41,7 @@ extension ClusterMetadata {
         case .changeClientQuota(let delta): return change(delta)
         case .changeAccessRules(let delta): return change(delta)
         case .changeUser(let delta): return change(delta)
+        case .changeGroupConfigs(let delta): return change(delta)
         }
     }
 

@@ -35,6 +35,8 @@ public struct ClusterMetadata: Equatable, Sendable {
     public internal(set) var brokerConfigs = TopicConfigs.defaults {
         didSet { topicDefaults = BrokerConfig.topicDefaults(in: brokerConfigs) }
     }
+    /// What is configured for groups, in order of their names; see ``GroupConfig``.
+    public internal(set) var groupConfigs: [GroupConfigs] = []
     /// How much clients may ask of each broker, in order of entities.
     public internal(set) var clientQuotas: [ClientQuota] = []
     /// Who may do what, in order; each rule once.
@@ -213,6 +215,7 @@ extension ClusterMetadata: Codable {
         case topics
         case tombstones
         case brokerConfigs = "broker_configs"
+        case groupConfigs = "group_configs"
         case clientQuotas = "client_quotas"
         case accessRules = "access_rules"
         case users
@@ -260,6 +263,7 @@ extension ClusterMetadata: Codable {
         brokerConfigs =
             try fields.decodeIfPresent(TopicConfigs.self, forKey: .brokerConfigs) ?? .defaults
         topicDefaults = BrokerConfig.topicDefaults(in: brokerConfigs)
+        groupConfigs = try fields.decodeIfPresent([GroupConfigs].self, forKey: .groupConfigs) ?? []
         clientQuotas = try fields.decodeIfPresent([ClientQuota].self, forKey: .clientQuotas) ?? []
         accessRules = try fields.decodeIfPresent([AccessRule].self, forKey: .accessRules) ?? []
         users = try fields.decodeIfPresent([User].self, forKey: .users) ?? []
@@ -291,6 +295,7 @@ extension ClusterMetadata: Codable {
         if !brokerConfigs.entries.isEmpty {
             try fields.encode(brokerConfigs, forKey: .brokerConfigs)
         }
+        if !groupConfigs.isEmpty { try fields.encode(groupConfigs, forKey: .groupConfigs) }
         if !clientQuotas.isEmpty { try fields.encode(clientQuotas, forKey: .clientQuotas) }
         if !accessRules.isEmpty { try fields.encode(accessRules, forKey: .accessRules) }
         if !users.isEmpty { try fields.encode(users, forKey: .users) }
@@ -315,6 +320,9 @@ extension ClusterMetadata: Codable {
         }
         guard isAscending(topics.map(\.name)) else { return "topics out of order" }
         guard isAscending(tombstones.map(\.group)) else { return "tombstones out of order" }
+        guard isAscending(groupConfigs.map(\.group)),
+            groupConfigs.allSatisfy({ !$0.configs.entries.isEmpty })
+        else { return "settings of groups out of order, or empty" }
         guard isAscending(clientQuotas.map(\.entity)) else { return "quotas out of order" }
         guard isAscending(accessRules) else { return "access rules out of order" }
         if let userInconsistency { return userInconsistency }

@@ -62,6 +62,8 @@ public enum Effect: Equatable, Sendable {
     case producerIDsAllocated(first: Int64, count: Int32)
     /// Other settings hold for all brokers now.
     case brokerConfigsChanged
+    /// This group has other settings now.
+    case groupConfigsChanged(String)
     /// These clients have another quota now.
     case clientQuotaChanged(QuotaEntity)
     /// These rules that say who may do what are new, and those are gone.
@@ -114,6 +116,10 @@ public enum MetadataRefusal: Equatable, Sendable, CustomStringConvertible {
     case invalidProducerIDCount(Int32)
     /// There are as many quotas as there can be.
     case tooManyQuotas
+    /// As many groups have settings as can have.
+    case tooManyConfiguredGroups
+    /// A group cannot have these settings, for this reason.
+    case invalidGroupConfigs(String)
     /// There would be more rules that say who may do what than there can be.
     case tooManyAccessRules
     /// There are as many users as there can be.
@@ -149,6 +155,9 @@ public enum MetadataRefusal: Equatable, Sendable, CustomStringConvertible {
         case .notReassigned: "no reassignment is in progress"
         case .invalidProducerIDCount(let count): "invalid number of producer ids: \(count)"
         case .tooManyQuotas: "there are \(ClusterMetadata.clientQuotasMax) quotas already"
+        case .tooManyConfiguredGroups:
+            "\(ClusterMetadata.configuredGroupsMax) groups have settings already"
+        case .invalidGroupConfigs(let reason): reason
         case .tooManyAccessRules:
             "there can be \(ClusterMetadata.accessRulesMax) access rules, and not more"
         case .tooManyUsers: "there are \(ClusterMetadata.usersMax) users already"

@@ -66,6 +66,9 @@ public enum FeatureLevel {
     /// From this level on, the logs of partitions contain transactions and their markers.
     public static let transactions = 8
 
+    /// From this level on, the metadata contain settings of groups.
+    public static let groupConfigs = 9
+
     /// From this level on, there are consumer groups whose coordinator assigns the partitions.
     public static let consumerProtocol = 9
 

@@ -65,6 +65,8 @@ public enum MetadataCommand: Equatable, Sendable {
     case changeAccessRules(AccessRuleChange)
     /// Changes what a user logs in with.
     case changeUser(UserChange)
+    /// Changes settings of a consumer group or a share group.
+    case changeGroupConfigs(GroupConfigChange)
 }
 
 /// A session of a broker, named by its registration.
@@ -237,6 +239,7 @@ extension MetadataCommand {
             change.entity.address == nil ? FeatureLevel.clientQuotas : FeatureLevel.addressQuotas
         case .changeAccessRules: FeatureLevel.accessRules
         case .changeUser: FeatureLevel.users
+        case .changeGroupConfigs: FeatureLevel.groupConfigs
         case .decommissionBroker, .recommissionBroker, .removeBroker: FeatureLevel.decommissions
         case .logReached(let progress):
             progress.directoryID == nil ? FeatureLevel.logAges : FeatureLevel.dataDirectories
@@ -281,6 +284,7 @@ extension MetadataCommand {
         case changeClientQuota
         case changeAccessRules
         case changeUser
+        case changeGroupConfigs
     }
 
     private var kind: Kind {
@@ -315,6 +319,7 @@ extension MetadataCommand {
         case .changeClientQuota: .changeClientQuota
         case .changeAccessRules: .changeAccessRules
         case .changeUser: .changeUser
+        case .changeGroupConfigs: .changeGroupConfigs
         }
     }
 }
@@ -379,6 +384,7 @@ extension MetadataCommand: Codable {
         case .changeClientQuota: self = .changeClientQuota(try body())
         case .changeAccessRules: self = .changeAccessRules(try body())
         case .changeUser: self = .changeUser(try body())
+        case .changeGroupConfigs: self = .changeGroupConfigs(try body())
         }
     }
 
@@ -418,6 +424,7 @@ extension MetadataCommand: Codable {
         case .changeClientQuota(let body): try fields.encode(body, forKey: .body)
         case .changeAccessRules(let body): try fields.encode(body, forKey: .body)
         case .changeUser(let body): try fields.encode(body, forKey: .body)
+        case .changeGroupConfigs(let body): try fields.encode(body, forKey: .body)
         }
     }
 }

@@ -54,6 +54,28 @@ import Testing
         #expect(world.log.store.metadata.brokerConfigs["log.retention.ms"] == "60000")
     }
 
+    @Test func `a group is configured before it exists, and what is wrong is refused`() async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        let limit = "share.delivery.count.limit"
+        let change = ConfigChange(resourceType: 32, name: "g", set: [limit: "2"])
+        #expect(try await alter(world, change).map(\.errorCode) == [35])
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        #expect(try await alter(world, change, validateOnly: true).map(\.errorCode) == [0])
+        #expect(world.log.store.metadata.groupConfigs.isEmpty)
+        let results = try await alter(
+            world,
+            change,
+            ConfigChange(resourceType: 32, name: "", set: [limit: "2"]),
+            ConfigChange(resourceType: 32, name: String(repeating: "g", count: 256)),
+            ConfigChange(resourceType: 32, name: "g", set: [limit: "0"]),
+            ConfigChange(resourceType: 32, name: "g", removed: ["retention.ms"])
+        )
+        #expect(results.map(\.errorCode) == [0, 42, 42, 40, 40])
+        #expect(world.log.store.metadata.groupSettings(of: "g").shareDeliveryCountLimit == 2)
+    }
+
     @Test func `quotas are set and taken away, and what is not limited is refused`() async throws {
         let world = await World()
         try await world.registerAll()

@@ -27,6 +27,10 @@ private struct CommandSource {
         case 14, 15: return .membersChanged(members(metadata))
         case 16, 17: return controllers(metadata)
         case 18: return change(of: run(of: BrokerID(broker), metadata))
+        case 19 where broker > 2:
+            let keys = ["share.delivery.count.limit", "share.partition.max.record.locks"]
+            let change = GroupConfigChange(group: "g\(broker)", configs: delta(of: keys, broker))
+            return .changeGroupConfigs(change)
         case 19:
             let keys = ["log.retention.ms", "message.max.bytes"]
             return .changeBrokerConfigs(delta(of: keys, broker))

@@ -4,7 +4,7 @@ import Metadata
 import Model
 import NIOCore
 
-/// IncrementalAlterConfigs and AlterConfigs: change what is configured for topics and for all
+/// IncrementalAlterConfigs and AlterConfigs: change what is configured for topics, groups and all
 /// brokers, while they run.
 ///
 /// Both become one order for the controller leader, which answers once the brokers know of it.
@@ -118,12 +118,13 @@ enum AlterConfigsHandlers {
 extension KafkaRequest {
     /// Why the client may not see or change what is configured for a resource; nil if it may.
     ///
-    /// - Parameter type: Kafka's number: 2 is a topic; all others belong to the cluster.
+    /// - Parameter type: Kafka's number: 2 is a topic, 32 a group; the rest belong to the cluster.
     func configError(_ operation: AccessOperation, _ type: Int8, _ name: String) -> KafkaError? {
-        guard type == 2 else {
-            return allows(operation, .cluster) ? nil : .clusterAuthorizationFailed
+        switch type {
+        case 2: allows(operation, .topic(name)) ? nil : .topicAuthorizationFailed
+        case 32: allows(operation, .group(name)) ? nil : .groupAuthorizationFailed
+        default: allows(operation, .cluster) ? nil : .clusterAuthorizationFailed
         }
-        return allows(operation, .topic(name)) ? nil : .topicAuthorizationFailed
     }
 }
 
@@ -155,11 +156,15 @@ private struct Alteration {
     var replacesAll = false
 
     private var isBroker: Bool { resourceType == 4 }
+    private var isGroup: Bool { resourceType == 32 }
 
     /// The same for the controllers.
     func change(in metadata: MetadataCache) throws(ConfigRefusal) -> ConfigChange {
-        guard resourceType == 2 || isBroker else {
-            throw ConfigRefusal(.invalidRequest, "Only topics and brokers can be configured.")
+        guard resourceType == 2 || isBroker || isGroup else {
+            throw ConfigRefusal(
+                .invalidRequest,
+                "Only topics, groups and brokers can be configured."
+            )
         }
         guard Set(steps.map(\.key)).count == steps.count else {
             throw ConfigRefusal(.invalidRequest, "Each key may be named only once.")
@@ -182,6 +187,8 @@ private struct Alteration {
         }
         if replacesAll, isBroker {
             change.removed = BrokerConfig.all.map(\.name).filter { change.set[$0] == nil }
+        } else if replacesAll, isGroup {
+            change.removed = GroupConfig.all.map(\.name).filter { change.set[$0] == nil }
         } else if replacesAll {
             // Clients of Kafka name all keys that they know; this one they do not.
             let own = TopicConfig.martletReplicationFactor
@@ -199,7 +206,7 @@ private struct Alteration {
         in metadata: ClusterMetadata
     ) throws(ConfigRefusal) -> String {
         let config = isBroker ? BrokerConfig.named(key)?.values : TopicConfig.named(key)
-        guard let config, config.kind == .list else {
+        guard let config, config.kind == .list, !isGroup else {
             throw ConfigRefusal(.invalidConfig, "\(key) is no list: it can only be set or deleted.")
         }
         let texts = value.split(separator: ",")

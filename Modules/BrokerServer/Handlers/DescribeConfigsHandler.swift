@@ -2,13 +2,14 @@ import KafkaProtocol
 import Metadata
 import Model
 
-/// DescribeConfigs: what is configured for topics, for this broker, and for all brokers.
+/// DescribeConfigs: what is configured for topics, for groups, for this broker, and for all brokers.
 enum DescribeConfigsHandler {
     private typealias Result = DescribeConfigsResponse.DescribeConfigsResult
     private typealias Resource = DescribeConfigsRequest.DescribeConfigsResource
 
     private static let topicResource: Int8 = 2
     private static let brokerResource: Int8 = 4
+    private static let groupResource: Int8 = 32
 
     static func handle(
         _ broker: Broker,
@@ -33,6 +34,7 @@ enum DescribeConfigsHandler {
             switch resource.resourceType {
             case topicResource: settings = describeTopic(resource, broker, &result)
             case brokerResource: settings = describeBroker(resource, broker, &result)
+            case groupResource: settings = describeGroup(resource, broker, &result)
             default:
                 settings = []
                 result.errorCode = KafkaError.invalidRequest.rawValue
@@ -56,6 +58,20 @@ enum DescribeConfigsHandler {
             return []
         }
         return broker.settings(ofTopic: topic.configs, isInternal: topic.name.isInternal)
+    }
+
+    private static func describeGroup(
+        _ resource: Resource,
+        _ broker: Broker,
+        _ result: inout Result
+    ) -> [DescribedSetting] {
+        guard !resource.resourceName.isEmpty else {
+            result.errorCode = KafkaError.invalidRequest.rawValue
+            result.errorMessage = "a group needs a name"
+            return []
+        }
+        let own = broker.metadata.cluster.configs(ofGroup: resource.resourceName)
+        return GroupConfig.all.map { DescribedSetting($0, set: own[$0.name]) }
     }
 
     private static func describeBroker(

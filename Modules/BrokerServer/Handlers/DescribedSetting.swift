@@ -12,6 +12,7 @@ struct DescribedSetting {
         /// The settings file, or this broker itself.
         case broker = 4
         case defaultValue = 5
+        case group = 8
     }
 
     /// A value, and the name under which it is set there.
@@ -31,6 +32,13 @@ struct DescribedSetting {
     init(_ name: String, _ value: String, _ kind: TopicConfig.Kind) {
         (self.name, self.kind, isReadOnly) = (name, kind, true)
         origins = [(name, value, .broker)]
+    }
+
+    /// A setting of a group, with the value that was set for it, if there is one.
+    init(_ config: GroupConfig, set value: String?) {
+        (name, kind, documentation) = (config.name, config.kind, config.documentation)
+        origins = [(config.name, config.defaultValue, .defaultValue)]
+        if let value { origins.insert((config.name, value, .group), at: 0) }
     }
 
     /// A setting with the values that are there, and the one that counts without them.

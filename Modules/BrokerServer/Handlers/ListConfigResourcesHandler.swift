@@ -4,12 +4,13 @@ import Model
 
 /// ListConfigResources: the names of everything that can be configured.
 ///
+/// Of groups, those are listed that have settings.
 /// Version 0 lists subscriptions to clients' metrics alone, of which there are none.
 enum ListConfigResourcesHandler {
     /// Kafka's numbers of the kinds that there are: topics, brokers, their loggers, clients'
     /// metrics and groups.
-    private static let (topics, brokers): (Int8, Int8) = (2, 4)
-    private static let known: Set<Int8> = [topics, brokers, 8, 16, 32]
+    private static let (topics, brokers, groups): (Int8, Int8, Int8) = (2, 4, 32)
+    private static let known: Set<Int8> = [topics, brokers, 8, 16, groups]
 
     static func handle(
         _ broker: Broker,
@@ -32,6 +33,10 @@ enum ListConfigResourcesHandler {
             if wanted.contains(brokers) {
                 let names = broker.metadata.onlineBrokers.map { "\($0.id)" }
                 response.configResources += resources(names, brokers)
+            }
+            if wanted.contains(groups) {
+                let names = broker.metadata.cluster.groupConfigs.map(\.group)
+                response.configResources += resources(names, groups)
             }
         }
         broker.longRequests.answer(request, items: response.configResources.count, response)

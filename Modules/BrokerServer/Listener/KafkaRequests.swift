@@ -230,7 +230,9 @@ enum KafkaRequests {
         list(
             .describeConfigs,
             .describeConfigs,
-            needs: [.topic(.describeConfigs), .cluster(.describeConfigs)],
+            needs: [
+                .topic(.describeConfigs), .group(.describeConfigs), .cluster(.describeConfigs),
+            ],
             itemsMax: RequestDivider.describedResourcesMax,
             hasLongAnswers: true,
             DescribeConfigsHandler.handle
@@ -238,7 +240,7 @@ enum KafkaRequests {
         list(
             .alterConfigs,
             .alterConfigs,
-            needs: [.topic(.alterConfigs), .cluster(.alterConfigs)],
+            needs: [.topic(.alterConfigs), .group(.alterConfigs), .cluster(.alterConfigs)],
             AlterConfigsHandlers.replace
         ),
         KafkaRequestEntry(
@@ -266,7 +268,7 @@ enum KafkaRequests {
         list(
             .incrementalAlterConfigs,
             .incrementalAlterConfigs,
-            needs: [.topic(.alterConfigs), .cluster(.alterConfigs)],
+            needs: [.topic(.alterConfigs), .group(.alterConfigs), .cluster(.alterConfigs)],
             AlterConfigsHandlers.incremental
         ),
         list(

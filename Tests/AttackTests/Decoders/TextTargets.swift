@@ -54,6 +54,16 @@ extension FuzzTarget {
             .changeBrokerConfigs(
                 ConfigDelta(set: TopicConfigs([ConfigEntry("log.retention.ms", "1")]))
             ),
+            .changeGroupConfigs(
+                GroupConfigChange(
+                    group: "g",
+                    configs: ConfigDelta(
+                        set: TopicConfigs([
+                            ConfigEntry("share.auto.offset.reset", "by_duration:P1DT1.5S")
+                        ])
+                    )
+                )
+            ),
             .changeClientQuota(
                 ClientQuotaChange(
                     entity: QuotaEntity(user: .others, clientID: QuotaSubject(name: "c")),

@@ -134,6 +134,12 @@ extension TestController {
     ) -> ControllerAlterConfigsResponse {
         ControllerAlterConfigsResponse(
             resources: request.resources.map { change in
+                if change.resourceType == 32 {
+                    let set = change.set.map { ConfigEntry($0.key, $0.value) }
+                    let delta = ConfigDelta(set: TopicConfigs(set), removed: change.removed)
+                    commit(.changeGroupConfigs(.init(group: change.name, configs: delta)))
+                    return NamedResult(name: change.name, errorCode: 0)
+                }
                 if change.resourceType == 4 {
                     guard change.name.isEmpty else { return NamedResult(name: "", errorCode: 42) }
                     let set = change.set.map { ConfigEntry($0.key, $0.value) }

@@ -88,6 +88,28 @@ struct BrokerConfigTests {
         try await broker.stop()
     }
 
+    @Test func `a group has settings of its own, which are described with their source`()
+        async throws
+    {
+        let broker = try await TestBroker.start()
+        let key = "share.auto.offset.reset"
+        let set = AlterConfigsTests.resource("g", type: 32, (key, 0, "earliest"))
+        #expect(try await AlterConfigsTests.alter(broker, set).codes == [0])
+        let configs = try await Self.describe(broker, 32, "g").configs
+        #expect(configs.map(\.name) == GroupConfig.all.map(\.name))
+        #expect(configs.filter { $0.configSource != 5 }.map(\.name) == [key])
+        let reset = try #require(configs.first { $0.name == key })
+        #expect(reset.value == "earliest" && reset.configSource == 8)
+        #expect(reset.synonyms.map(\.value) == ["earliest", "latest"])
+        #expect(try await Self.describe(broker, 32, "").errorCode == 42)
+        var request = ListConfigResourcesRequest()
+        request.resourceTypes = [32]
+        let listed = try await broker.client()
+            .call(.listConfigResources, 1, request, ListConfigResourcesResponse.self)
+        #expect(listed.configResources.map(\.resourceName) == ["g"])
+        try await broker.stop()
+    }
+
     @Test func `what can be configured is listed by its kind`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")

@@ -223,9 +223,9 @@ enum AccessSamples {
         }
     }
 
-    /// Settings of the topic and of all brokers.
+    /// Settings of the topic, of the group and of all brokers.
     private static func ofConfigs(_ api: ApiKey, _ name: String) -> any KafkaMessage {
-        let wanted: [(type: Int8, name: String)] = [(2, name), (4, "")]
+        let wanted: [(type: Int8, name: String)] = [(2, name), (32, name), (4, "")]
         switch api {
         case .describeConfigs:
             typealias Resource = DescribeConfigsRequest.DescribeConfigsResource
