@@ -17,7 +17,8 @@ extension ClusterClient {
                     name: group.groupId,
                     state: group.groupState,
                     protocolType: group.protocolType,
-                    coordinator: broker.id
+                    coordinator: broker.id,
+                    kind: GroupKind(rawValue: group.groupType.lowercased()) ?? .classic
                 )
             }
         }
@@ -85,8 +86,25 @@ extension ClusterClient {
         }
     }
 
-    /// Describes a group; one that does not exist is described as such.
-    public func describe(group name: String) async throws(KafkaClientError) -> GroupDescription {
+    /// Describes a group of any kind; one that does not exist is described as such.
+    ///
+    /// - Parameter kind: what the group probably is, which saves requests.
+    public func describe(
+        group name: String,
+        kind: GroupKind? = nil
+    ) async throws(KafkaClientError) -> GroupDescription {
+        if let kind, let found = try await describe(newGroup: name, kind) { return found }
+        let classic = try await describe(classicGroup: name)
+        guard classic.isAbsent else { return classic }
+        for other in GroupKind.allCases where other != kind {
+            if let found = try await describe(newGroup: name, other) { return found }
+        }
+        return classic
+    }
+
+    private func describe(
+        classicGroup name: String
+    ) async throws(KafkaClientError) -> GroupDescription {
         var request = DescribeGroupsRequest()
         request.groups = [name]
         let absent = KafkaError.groupIDNotFound.rawValue

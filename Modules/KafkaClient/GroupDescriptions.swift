@@ -1,6 +1,16 @@
 import KafkaProtocol
 
-/// A consumer group in a list.
+/// How the members of a group get their work, by Kafka's names.
+public enum GroupKind: String, CaseIterable, Sendable {
+    /// One member assigns the partitions, and all members stop while it does.
+    case classic
+    /// The coordinator assigns the partitions (`group.protocol=consumer`).
+    case consumer
+    /// A queue: members share the partitions, and acknowledge each record by itself.
+    case share
+}
+
+/// A group in a list.
 public struct ListedGroup: Equatable, Sendable {
     /// Its name.
     public var name: String
@@ -10,6 +20,8 @@ public struct ListedGroup: Equatable, Sendable {
     public var protocolType: String
     /// The broker that coordinates it.
     public var coordinator: Int32
+    /// How its members get their work.
+    public var kind = GroupKind.classic
 }
 
 /// A consumer group as its coordinator describes it.
@@ -26,6 +38,10 @@ public struct GroupDescription: Equatable, Sendable {
     public var coordinator: Int32
     /// Its members.
     public var members: [GroupMember]
+    /// How its members get their work.
+    public var kind = GroupKind.classic
+    /// A number that rises when members or their topics change; nil for a classic group.
+    public var epoch: Int32?
 
     /// Whether there is no such group.
     public var isAbsent: Bool { state == "Dead" }
@@ -43,6 +59,14 @@ public struct GroupMember: Equatable, Sendable {
     public var host: String
     /// The partitions that it reads, in order.
     public var partitions: [PartitionName]
+    /// The topics that it has asked for by name; none in a classic group.
+    public var topics: [String] = []
+    /// The regular expression by which it has asked for topics, if any.
+    public var pattern: String?
+    /// The epoch of the group that it has reached; nil in a classic group.
+    public var epoch: Int32?
+    /// The partitions that it is to read, in order; nil unless the group's kind is `consumer`.
+    public var targetPartitions: [PartitionName]?
 }
 
 /// What a group has committed for a partition.
@@ -57,6 +81,14 @@ public struct GroupOffset: Equatable, Sendable {
         self.offset = offset
         self.note = note
     }
+}
+
+/// How far a share group has come in a partition.
+public struct ShareOffset: Equatable, Sendable {
+    /// The offset of the first record that is not done.
+    public var start: Int64
+    /// How many records are not done; nil if the broker does not say.
+    public var lag: Int64?
 }
 
 extension GroupDescription {

@@ -93,10 +93,11 @@ extension ClusterClient {
     /// - Parameter partitions: those to be reset, each of which exists.
     public func planReset(
         ofGroup name: String,
+        kind: GroupKind = .classic,
         _ partitions: [PartitionName],
         to target: OffsetTarget
     ) async throws(KafkaClientError) -> OffsetResetPlan {
-        let committed = try await offsets(ofGroup: name)
+        let committed = try await positions(ofGroup: name, kind: kind)
         let starts = try await offsets(of: partitions, at: .earliest)
         let ends = try await offsets(of: partitions, at: .latest)
         var wanted: [PartitionName: Int64] = [:]
