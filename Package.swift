@@ -276,7 +276,7 @@ let verbs: [Target] = [
     verb("cert", ["Certificates", "KafkaClient", "Model", "Settings", nioCore, nioPosix, nioSSL]),
     verb("user", ["KafkaClient", "Model"]),
     verb("topic", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
-    verb("group", ["KafkaClient", "KafkaProtocol", "Model"]),
+    verb("group", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
     verb("txn", ["KafkaClient", "Model"]),
     verb(
         "cluster",

@@ -9,7 +9,10 @@ public enum Terminal {
     public static func put(_ text: String) { write(text, to: STDOUT_FILENO) }
 
     /// Writes all bytes to a descriptor; gives up quietly when nobody reads any more.
-    public static func write(_ bytes: some Collection<UInt8>, to descriptor: Int32) {
+    ///
+    /// - Returns: false if that has failed; `errno` says why.
+    @discardableResult
+    public static func write(_ bytes: some Collection<UInt8>, to descriptor: Int32) -> Bool {
         let all = Array(bytes)
         var position = 0
         while position < all.count {
@@ -21,9 +24,10 @@ public enum Terminal {
                 )
             }
             if count < 0, errno == EINTR || errno == EAGAIN { continue }
-            guard count > 0 else { return }
+            guard count > 0 else { return false }
             position += count
         }
+        return true
     }
 
     /// Writes text to a descriptor.

@@ -230,7 +230,7 @@ final class BackupRun: Sendable {
     func copyCommits() async throws {
         let topics = state.withLock { $0.topics }
         var manifest = state.withLock { $0.manifest }
-        for group in try await client.groups() {
+        for group in try await client.groups() where group.kind != .share {
             let offsets = try await client.offsets(ofGroup: group.name)
             for (name, committed) in offsets where topics.contains(name.topic) {
                 manifest.commits.append(

@@ -20,6 +20,11 @@ struct Consume: ToolCommand {
             --format knows %t topic, %p partition, %o offset, %T time in ms, %k key, %v value, \
             %K and %S their lengths (-1 for null), %h headers, %% percent, and \\n, \\r, \\t, \\0 \
             and \\xHH. A null is printed as nothing.
+
+            With --share the topic is a queue: each record goes to one member of the share group, \
+            and is acknowledged after it is printed. %d says how often it has been delivered. \
+            --exit ends when the group has no records left. A new group begins at the end, unless \
+            `martlet group config GROUP share.auto.offset.reset=earliest` was run before.
             """
     )
 
@@ -33,11 +38,14 @@ struct Consume: ToolCommand {
         name: .shortAndLong,
         parsing: .unconditional,
         help: ArgumentHelp(
-            "earliest, latest, an offset, -N for the last N, or a time: @2026-12-17T10:00, -5m.",
+            """
+            earliest (if not given), latest, an offset, -N for the last N, or a time: \
+            @2026-12-17T10:00, -5m.
+            """,
             valueName: "place"
         )
     )
-    var from: StartArgument = .earliest
+    var from: StartArgument?
 
     @Flag(name: .shortAndLong, help: "Exit at the end instead of waiting.")
     var exit = false
@@ -51,6 +59,18 @@ struct Consume: ToolCommand {
     @Option(parsing: .unconditional, help: "What to print for each record.")
     var format = #"%v\n"#
 
+    @Option(help: ArgumentHelp("Read as a member of this share group.", valueName: "group"))
+    var share: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "With --share: accept (if not given), release or reject each record.",
+            valueName: "outcome"
+        ),
+        transform: Acknowledgement.parse
+    )
+    var ack: Acknowledgement?
+
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
@@ -59,11 +79,31 @@ struct Consume: ToolCommand {
         }
         guard count ?? 1 > 0 else { throw ValidationError("--count must be at least 1") }
         _ = try RecordFormat(format)
+        guard ack == nil || share != nil else { throw ValidationError("--ack needs --share") }
+        guard share == nil || (partition.isEmpty && from == nil && !uncommitted) else {
+            throw ValidationError(
+                """
+                --share takes no --partition, --from or --uncommitted: the group decides that \
+                (martlet group config, martlet group reset)
+                """
+            )
+        }
     }
 
     func perform() async throws {
         let format = try RecordFormat(format)
         try await cluster.withClient("martlet-consume") { client in
+            if let share {
+                return try await SharedPrinting(
+                    client: client,
+                    group: share,
+                    topic: topic,
+                    format: format,
+                    outcome: ack ?? .accept,
+                    limit: count,
+                    exits: exit
+                ).run()
+            }
             let known = try await client.describe(topic: topic).partitions.map(\.id)
             for wanted in partition where !known.contains(wanted) {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: wanted)
@@ -72,7 +112,7 @@ struct Consume: ToolCommand {
             var ends: [PartitionName: Int64] = [:]
             for id in partition.isEmpty ? known : partition {
                 let name = PartitionName(topic, id)
-                let start = try await from.offset(of: name, client)
+                let start = try await (from ?? .earliest).offset(of: name, client)
                 if exit {
                     let end = try await client.offset(of: name, at: .latest)
                     guard start < end else { continue }
@@ -131,8 +171,6 @@ struct StartArgument: ExpressibleByArgument, CustomStringConvertible {
             }
         }
     }
-
-    var defaultValueDescription: String { description }
 
     func offset(of name: PartitionName, _ client: ClusterClient) async throws -> Int64 {
         switch place {

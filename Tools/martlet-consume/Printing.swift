@@ -37,7 +37,7 @@ struct RecordFormat: Sendable {
                 else { throw ValidationError("--format needs two digits after '\\x', as in \\x1f") }
                 text.append(byte)
                 letters.removeFirst(2)
-            case ("%", _) where "tpoTkvshKS".contains(next):
+            case ("%", _) where "tpoTkvshKSd".contains(next):
                 pieces.append(.text(text))
                 pieces.append(.field(next))
                 text = []
@@ -47,7 +47,12 @@ struct RecordFormat: Sendable {
         pieces.append(.text(text))
     }
 
-    func append(_ record: FetchedRecord, of name: PartitionName, to output: inout [UInt8]) {
+    func append(
+        _ record: FetchedRecord,
+        of name: PartitionName,
+        delivery: Int16 = 1,
+        to output: inout [UInt8]
+    ) {
         for piece in pieces {
             switch piece {
             case .text(let bytes): output += bytes
@@ -55,6 +60,7 @@ struct RecordFormat: Sendable {
             case .field("p"): output += String(name.partition).utf8
             case .field("o"): output += String(record.offset).utf8
             case .field("T"): output += String(record.timestamp).utf8
+            case .field("d"): output += String(delivery).utf8
             case .field("k"): output += record.key ?? []
             case .field("v"), .field("s"): output += record.value ?? []
             case .field("K"): output += String(record.key?.count ?? -1).utf8

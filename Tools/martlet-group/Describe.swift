@@ -11,6 +11,9 @@ struct Describe: ToolCommand {
         discussion: """
             The lag is what lies between the offset that the group has committed and the end of \
             the partition. Where nothing is committed yet it is not known.
+
+            The members of a share group share partitions. Its start is the first record that is \
+            not done, and its lag counts the records that are not done, also those that members hold.
             """
     )
 
@@ -32,10 +35,12 @@ struct Describe: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-group") { client in
-            let wanted = names.isEmpty ? try await client.groups().map(\.name) : names
+            let wanted: [(String, GroupKind?)] =
+                names.isEmpty
+                ? try await client.groups().map { ($0.name, $0.kind) } : names.map { ($0, nil) }
             var reports: [GroupReport] = []
-            for name in wanted {
-                let report = try await GroupReport.of(name, client)
+            for (name, kind) in wanted {
+                let report = try await GroupReport.of(name, kind, client)
                 if report.group.isAbsent, report.partitions.isEmpty {
                     // One of the list may have gone meanwhile.
                     if names.isEmpty { continue }
@@ -64,8 +69,10 @@ struct Describe: ToolCommand {
     private static func show(_ report: GroupReport) {
         let group = report.group
         print("group        \(group.name)")
+        print("kind         \(group.kind)")
         print("state        \(group.state)")
         if !group.protocolName.isEmpty { print("assignor     \(group.protocolName)") }
+        if let epoch = group.epoch { print("epoch        \(epoch)") }
         print("coordinator  \(group.coordinator)")
         let lag = report.lag.map { Words.grouped(Int(clamping: $0)) }
         print("lag          \(lag ?? "-")")
@@ -75,17 +82,22 @@ struct Describe: ToolCommand {
                 rightAligned: [3, 4]
             )
             for member in group.members {
+                let isMoving = member.partitions != member.targetPartitions ?? member.partitions
+                let target = isMoving ? " -> \(member.targetPartitions?.count ?? 0)" : ""
                 table.add([
                     member.instanceID ?? member.id, member.clientID, member.address,
-                    String(member.partitions.count),
+                    "\(member.partitions.count)\(target)",
                     report.lag(of: member).map(String.init) ?? "-",
                 ])
             }
             print(table.text, terminator: "")
         }
         guard !report.partitions.isEmpty else { return }
+        let isShared = group.kind == .share
         var table = TextTable(
-            ["topic", "partition", "committed", "end", "lag", "member"],
+            isShared
+                ? ["topic", "partition", "start", "end", "lag", "members"]
+                : ["topic", "partition", "committed", "end", "lag", "member"],
             rightAligned: [1, 2, 3, 4]
         )
         for partition in report.partitions {
@@ -94,7 +106,9 @@ struct Describe: ToolCommand {
                 partition.committed.map(String.init) ?? "-",
                 partition.end.map(String.init) ?? "-",
                 partition.lag.map(String.init) ?? "-",
-                partition.member.map { $0.instanceID ?? $0.id } ?? "-",
+                isShared
+                    ? String(partition.sharers.count)
+                    : partition.member.map { $0.instanceID ?? $0.id } ?? "-",
             ])
         }
         print(table.text, terminator: "")
@@ -111,9 +125,13 @@ struct GroupReport {
         var end: Int64?
         /// Who reads it.
         var member: GroupMember?
+        /// In a share group: who reads it, and how many records are not done.
+        var sharers: [GroupMember] = []
+        var undone: Int64?
 
         /// Never below 0, though a topic that was created anew may end before it.
         var lag: Int64? {
+            if let undone { return undone }
             guard let committed, let end else { return nil }
             return max(0, end - committed)
         }
@@ -137,12 +155,21 @@ struct GroupReport {
     }
 
     /// Asks the cluster about a group.
-    static func of(_ name: String, _ client: ClusterClient) async throws -> GroupReport {
-        let group = try await client.describe(group: name)
-        let committed = try await client.offsets(ofGroup: name)
-        var readers: [PartitionName: GroupMember] = [:]
+    static func of(
+        _ name: String,
+        _ kind: GroupKind?,
+        _ client: ClusterClient
+    ) async throws -> GroupReport {
+        let group = try await client.describe(group: name, kind: kind)
+        let isShared = group.kind == .share
+        let shared = isShared ? try await client.shareOffsets(ofGroup: name) : [:]
+        let committed =
+            isShared
+            ? shared.mapValues(\.start)
+            : try await client.offsets(ofGroup: name).mapValues(\.offset)
+        var readers: [PartitionName: [GroupMember]] = [:]
         for member in group.members {
-            for partition in member.partitions { readers[partition] = member }
+            for partition in member.partitions { readers[partition, default: []].append(member) }
         }
         let names = Set(committed.keys).union(readers.keys).sorted {
             ($0.topic, $0.partition) < ($1.topic, $1.partition)
@@ -153,9 +180,11 @@ struct GroupReport {
             partitions: names.map {
                 Partition(
                     name: $0,
-                    committed: committed[$0]?.offset,
+                    committed: committed[$0],
                     end: ends[$0],
-                    member: readers[$0]
+                    member: isShared ? nil : readers[$0]?.last,
+                    sharers: isShared ? readers[$0] ?? [] : [],
+                    undone: shared[$0]?.lag
                 )
             }
         )

@@ -10,8 +10,8 @@ public let groupVerb = Verb("group") { await Group.start() }
 struct Group: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "martlet group",
-        abstract: "Shows consumer groups and their lag, resets and deletes their offsets.",
-        subcommands: [List.self, Describe.self, Reset.self, Delete.self]
+        abstract: "Shows groups and their lag, changes their offsets and settings.",
+        subcommands: [List.self, Describe.self, Reset.self, Delete.self, Config.self]
     )
 
     func perform() async throws { throw CleanExit.helpRequest(Self.self) }
@@ -20,7 +20,7 @@ struct Group: ToolCommand {
 struct List: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "Prints the consumer groups' names, one a line.",
+        abstract: "Prints the groups' names, one a line.",
         usage: "martlet group list [<option> ...]"
     )
 
@@ -32,6 +32,15 @@ struct List: ToolCommand {
     )
     var state: [String] = []
 
+    @Option(
+        help: ArgumentHelp(
+            "Only groups of this kind: classic, consumer or share; may be repeated.",
+            valueName: "kind"
+        ),
+        transform: GroupKind.parse
+    )
+    var kind: [GroupKind] = []
+
     @OptionGroup var output: OutputOptions
 
     @OptionGroup var cluster: ClusterOptions
@@ -42,6 +51,7 @@ struct List: ToolCommand {
         }
         let wanted = Set(state.map { $0.lowercased() })
         let groups = known.filter { wanted.isEmpty || wanted.contains($0.state.lowercased()) }
+            .filter { kind.isEmpty || kind.contains($0.kind) }
         if output.isJSON(cluster) { return try Terminal.put(json: groups.map(GroupInList.init)) }
         for group in groups { print(group.name) }
     }
@@ -54,7 +64,7 @@ struct Delete: ToolCommand {
         usage: "martlet group delete <name> ... [<option> ...]",
         discussion: """
             Consumers that come back as such a group begin where `auto.offset.reset` says. Groups \
-            that nobody uses go by themselves after offsets_retention_minutes.
+            that nobody uses go by themselves after offsets_retention_minutes; share groups stay.
             """
     )
 
@@ -106,6 +116,9 @@ struct Delete: ToolCommand {
         of name: String,
         _ client: ClusterClient
     ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError)] {
+        if try await client.describe(group: name).kind == .share {
+            return try await deleteShareOffsets(of: name, client)
+        }
         let committed = try await client.offsets(ofGroup: name).keys.filter { partition in
             topic.contains { place in
                 place.topic == partition.topic
@@ -123,6 +136,31 @@ struct Delete: ToolCommand {
             Terminal.say("martlet group: the offsets of topic '\(topic)' stay")
         }
         return refused.first.map { [(name, $0.value)] } ?? []
+    }
+
+    private func deleteShareOffsets(
+        of name: String,
+        _ client: ClusterClient
+    ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError)] {
+        guard topic.allSatisfy({ $0.partition == nil }) else {
+            throw .refused(.invalidRequest, message: "a share group forgets only whole topics")
+        }
+        let topics = Set(topic.map(\.topic)).sorted()
+        let refused = try await client.deleteShareOffsets(of: topics, inGroup: name)
+        for topic in topics where refused[topic] == nil {
+            print("deleted the offsets of group '\(name)' in topic '\(topic)'")
+        }
+        return topics.compactMap { refused[$0] }.map { (name, $0) }
+    }
+}
+
+extension GroupKind {
+    /// Reads the value of `--kind`.
+    static func parse(_ text: String) throws -> GroupKind {
+        guard let kind = GroupKind(rawValue: text.lowercased()) else {
+            throw ValidationError("it takes classic, consumer or share")
+        }
+        return kind
     }
 }
 

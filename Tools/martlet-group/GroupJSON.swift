@@ -3,6 +3,8 @@ import KafkaClient
 /// What `group list --json` prints of a group; the names of the fields are an interface.
 struct GroupInList: Encodable {
     var name: String
+    /// `classic`, `consumer` or `share`.
+    var kind: String
     var state: String
     /// `consumer`, `connect`, ...; empty for a group that only keeps offsets.
     var protocolType: String
@@ -10,6 +12,7 @@ struct GroupInList: Encodable {
     var coordinator: Int32
 
     init(_ group: ListedGroup) {
+        kind = group.kind.rawValue
         name = group.name
         state = group.state
         protocolType = group.protocolType
@@ -22,7 +25,7 @@ struct GroupInDetail: Encodable {
     struct Partition: Encodable {
         var topic: String
         var partition: Int32
-        /// Absent where nothing is committed.
+        /// Absent where nothing is committed; in a share group the first record that is not done.
         var committed: Int64?
         /// Absent while the partition's leader does not answer.
         var end: Int64?
@@ -30,6 +33,8 @@ struct GroupInDetail: Encodable {
         var lag: Int64?
         /// The member that reads it, if any.
         var member: String?
+        /// The members that share it; only in a share group.
+        var members: [String]?
     }
 
     struct Member: Encodable {
@@ -38,6 +43,13 @@ struct GroupInDetail: Encodable {
         var client: String
         var host: String
         var partitions: Int
+        /// How many it is to read when the group is stable; only in a group of kind `consumer`.
+        var targetPartitions: Int?
+        /// Absent in a classic group.
+        var epoch: Int32?
+        /// What it has asked for; absent in a classic group.
+        var topics: [String]?
+        var pattern: String?
         /// The sum over its partitions whose lag is known; absent if there is none.
         var lag: Int64?
     }
@@ -46,6 +58,10 @@ struct GroupInDetail: Encodable {
     var state: String
     var protocolType: String
     var assignor: String
+    /// `classic`, `consumer` or `share`.
+    var kind: String
+    /// Absent in a classic group.
+    var epoch: Int32?
     var coordinator: Int32
     /// The sum over all partitions whose lag is known; absent if there is none.
     var lag: Int64?
@@ -58,6 +74,8 @@ struct GroupInDetail: Encodable {
         state = group.state
         protocolType = group.protocolType
         assignor = group.protocolName
+        kind = group.kind.rawValue
+        epoch = group.epoch
         coordinator = group.coordinator
         lag = report.lag
         partitions = report.partitions.map {
@@ -67,7 +85,8 @@ struct GroupInDetail: Encodable {
                 committed: $0.committed,
                 end: $0.end,
                 lag: $0.lag,
-                member: $0.member?.id
+                member: $0.member?.id,
+                members: group.kind == .share ? $0.sharers.map(\.id) : nil
             )
         }
         members = group.members.map {
@@ -77,6 +96,10 @@ struct GroupInDetail: Encodable {
                 client: $0.clientID,
                 host: $0.address,
                 partitions: $0.partitions.count,
+                targetPartitions: $0.targetPartitions?.count,
+                epoch: $0.epoch,
+                topics: group.kind == .classic ? nil : $0.topics,
+                pattern: $0.pattern,
                 lag: report.lag(of: $0)
             )
         }

@@ -18,6 +18,8 @@ struct Reset: ToolCommand {
             Shows the plan first, and asks. Without a terminal nothing is changed unless --yes is \
             given. Offsets that a partition does not have become the nearest that it has. Lines of \
             a file are topic,partition,offset, as `describe --export` prints them.
+
+            A share group gets every record from the new offset on again, also those that were done.
             """
     )
 
@@ -47,6 +49,9 @@ struct Reset: ToolCommand {
 
     @Option(help: ArgumentHelp("A file with an offset for each partition.", valueName: "path"))
     var file: String?
+
+    @Flag(help: "If there is no such group, make a share group.")
+    var share = false
 
     @Flag(name: [.customLong("yes"), .customLong("execute")], help: "Do not ask.")
     var yes = false
@@ -92,7 +97,11 @@ struct Reset: ToolCommand {
             guard group.state == "Empty" || group.isAbsent else {
                 throw KafkaClientError.refused(.nonEmptyGroup, message: nil).ofGroup(name)
             }
-            let partitions = try await wanted(target, client)
+            guard !share || group.isAbsent || group.kind == .share else {
+                throw ToolFailure(.refused, "group '\(name)' is no share group")
+            }
+            let kind = share ? .share : group.kind
+            let partitions = try await wanted(target, kind, client)
             guard !partitions.isEmpty else {
                 throw ToolFailure(
                     .refused,
@@ -100,15 +109,18 @@ struct Reset: ToolCommand {
                     advice: "Name the topics: martlet group reset \(name) TOPIC --to earliest"
                 )
             }
-            let plan = try await client.planReset(ofGroup: name, partitions, to: target)
+            let plan = try await client.planReset(ofGroup: name, kind: kind, partitions, to: target)
             try Self.show(plan)
-            let changes = plan.changes.filter { $0.committed != $0.target }
+            // Behind a share group's start, records may be done that are to come again.
+            let changes = plan.changes.filter {
+                $0.committed != $0.target || (kind == .share && $0.target < $0.end)
+            }
             guard !changes.isEmpty else { return print("nothing is to be changed") }
             let count = Words.count(changes.count, "offset")
             guard yes || Terminal.confirm("Set \(count) of group '\(name)'?") else {
                 throw ToolFailure(.refused, "nothing was changed")
             }
-            try await commit(changes, client)
+            try await commit(changes, kind, client)
             print("set \(count) of group '\(name)'")
         }
     }
@@ -116,13 +128,14 @@ struct Reset: ToolCommand {
     /// The partitions that are meant, each of which exists.
     private func wanted(
         _ target: OffsetTarget,
+        _ kind: GroupKind,
         _ client: ClusterClient
     ) async throws -> [PartitionName] {
         var names: Set<PartitionName> = []
         if case .offsets(let offsets) = target {
             names = Set(offsets.keys)
         } else if places.isEmpty {
-            names = Set(try await client.offsets(ofGroup: name).keys)
+            names = Set(try await client.positions(ofGroup: name, kind: kind).keys)
         }
         // By topic, so that each is looked for once.
         var topics = Dictionary(grouping: names, by: \.topic).mapValues {
@@ -173,12 +186,19 @@ struct Reset: ToolCommand {
         print(table.text, terminator: "")
     }
 
-    private func commit(_ changes: [PlannedOffset], _ client: ClusterClient) async throws {
+    private func commit(
+        _ changes: [PlannedOffset],
+        _ kind: GroupKind,
+        _ client: ClusterClient
+    ) async throws {
         var offsets: [PartitionName: GroupOffset] = [:]
         for change in changes { offsets[change.partition] = GroupOffset(offset: change.target) }
         let refused: [PartitionName: KafkaClientError]
         do throws(KafkaClientError) {
-            refused = try await client.commit(offsets, toGroup: name)
+            refused =
+                kind == .share
+                ? try await client.setShareOffsets(offsets.mapValues(\.offset), ofGroup: name)
+                : try await client.commit(offsets, toGroup: name)
         } catch {
             // A consumer may have come while the plan was looked at.
             throw error.ofGroup(name)

@@ -18,7 +18,7 @@ struct MirroredGroups {
     /// Offsets here never go back: consumers may have moved already. Those of a group that has
     /// members here are left to them.
     mutating func copy(_ progress: [PartitionName: CopyProgress]) async throws(KafkaClientError) {
-        for group in try await source.groups() {
+        for group in try await source.groups() where group.kind != .share {
             var wanted: [PartitionName: GroupOffset] = [:]
             for (name, committed) in try await source.offsets(ofGroup: group.name) {
                 guard let offset = progress[name]?.translate(committed.offset),

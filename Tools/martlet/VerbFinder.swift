@@ -39,6 +39,8 @@ struct VerbFinder {
             for entry in Self.entries(of: folder) where entry.hasPrefix("martlet-") {
                 let name = String(entry.dropFirst("martlet-".count))
                 let path = "\(folder)/\(entry)"
+                // martlet-activatord is a daemon.
+                guard name != "activatord" else { continue }
                 // Build products have files with a point beside them.
                 guard !name.contains("."), found[name] == nil, Self.isExecutable(path) else {
                     continue

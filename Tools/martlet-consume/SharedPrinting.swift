@@ -1,0 +1,126 @@
+import ArgumentParser
+import Dispatch
+import Glibc
+import KafkaClient
+import Model
+import ToolSupport
+
+extension Acknowledgement {
+    /// Reads the value of `--ack`.
+    static func parse(_ text: String) throws -> Acknowledgement {
+        guard let found = allCases.first(where: { "\($0)" == text }) else {
+            throw ValidationError("it takes accept, release or reject")
+        }
+        return found
+    }
+}
+
+/// Prints records as a member of a share group, and acknowledges each after it is printed.
+struct SharedPrinting {
+    private enum Event: Sendable {
+        case consumer(ShareEvent)
+        case lookAtLag
+    }
+
+    let client: ClusterClient
+    let group: String
+    let topic: String
+    let format: RecordFormat
+    let outcome: Acknowledgement
+    let limit: Int?
+    /// Whether to end when the group has no records left.
+    let exits: Bool
+
+    /// What is held at a time, and so cannot go to other members while the output is slow.
+    private static let heldMax = 200
+
+    func run() async throws {
+        let partitions = try await client.describe(topic: topic).partitions.map {
+            PartitionName(topic, $0.id)
+        }
+        let (events, input) = AsyncStream.makeStream(of: Event.self)
+        let consumer = await ShareConsumer(client, group: group, topics: [topic]) {
+            input.yield(.consumer($0))
+        }
+        // A member that does not say goodbye keeps its partitions until its session runs out.
+        let signals = [SIGINT, SIGTERM].map { number in
+            signal(number, SIG_IGN)
+            let source = DispatchSource.makeSignalSource(signal: number)
+            source.setEventHandler { @Sendable in
+                signal(number, SIG_DFL)
+                input.finish()
+            }
+            source.resume()
+            return source
+        }
+        defer { for source in signals { source.cancel() } }
+        var failure: (any Error)?
+        do {
+            try await print(events, of: consumer, partitions) { input.yield(.lookAtLag) }
+        } catch {
+            failure = error
+        }
+        await consumer.close()
+        if let failure { throw failure }
+    }
+
+    private func print(
+        _ events: AsyncStream<Event>,
+        of consumer: ShareConsumer,
+        _ partitions: [PartitionName],
+        lookAtLag: @escaping @Sendable () -> Void
+    ) async throws {
+        var left = limit ?? .max
+        var notAsked = max(0, left - Self.heldMax)
+        consumer.request(left - notAsked)
+        if exits { lookAtLag() }
+        for await event in events {
+            switch event {
+            case .consumer(.records(let records)):
+                try await take(records, of: consumer)
+                left -= records.count
+                if left <= 0 { return }
+                let more = min(notAsked, records.count)
+                notAsked -= more
+                consumer.request(more)
+            case .consumer(.trouble(let error, let isLasting)):
+                if isLasting { throw explained(error) }
+                if error.isUnreachable { Terminal.say("martlet consume: \(error); trying again") }
+            case .consumer(.assigned), .consumer(.lost): break
+            case .lookAtLag:
+                let offsets = try await client.shareOffsets(ofGroup: group)
+                if partitions.allSatisfy({ offsets[$0]?.lag == 0 }) { return }
+                Task {
+                    try await Task.sleep(for: .milliseconds(250))
+                    lookAtLag()
+                }
+            }
+        }
+    }
+
+    private func take(_ records: [SharedRecord], of consumer: ShareConsumer) async throws {
+        var output: [UInt8] = []
+        for one in records {
+            format.append(one.record, of: one.partition, delivery: one.deliveryCount, to: &output)
+        }
+        // A record that was accepted and not written would be lost.
+        guard Terminal.write(output, to: STDOUT_FILENO) else {
+            throw ToolFailure(.refused, "cannot write: \(String(cString: strerror(errno)))")
+        }
+        do throws(KafkaClientError) {
+            try await consumer.acknowledge(records.map(\.ticket), as: outcome)
+        } catch {
+            guard case .refused(.invalidRecordState, _) = error else { throw error }
+            Terminal.say("martlet consume: a lock has ended; a printed record may come again")
+        }
+    }
+
+    private func explained(_ error: KafkaClientError) -> any Error {
+        guard case .refused(.groupIDNotFound, _) = error else { return error }
+        return ToolFailure(
+            .refused,
+            "group '\(group)' is no share group",
+            advice: "Choose another name; `martlet group describe \(group)` shows what it is."
+        )
+    }
+}
