@@ -60,6 +60,8 @@ public final class Broker {
     private(set) lazy var markers = TransactionMarkers(self)
     /// What coordinates transactions.
     private(set) lazy var transactions = TransactionCoordinator(self)
+    /// What writes the broker's own records, such as dead letters, to any topic.
+    private(set) lazy var recordWriter = RecordWriter(self)
     let metrics: BrokerMetrics
     let logger: Logger
     /// The cluster, once this broker has registered or if its directory says so.
@@ -154,6 +156,7 @@ public final class Broker {
             metrics: metrics
         )
         serveTransactions()
+        shard.recordWriter = recordWriter
     }
 
     private func serveTransactions() {

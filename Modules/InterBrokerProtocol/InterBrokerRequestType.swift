@@ -64,6 +64,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
     case describeChanges = 1030
     /// Ask a coordinator whether partitions belong to its transactions.
     case verifyTransactions = 1031
+    /// Append a broker's own records to a partition that another broker leads.
+    case writeRecords = 1032
 
     /// The name in log lines and metrics.
     public var name: String {
@@ -99,6 +101,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
         case .alterAccessRules: "AlterAccessRules"
         case .describeChanges: "DescribeChanges"
         case .verifyTransactions: "VerifyTransactions"
+        case .writeRecords: "WriteRecords"
         }
     }
 
@@ -110,7 +113,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
         switch self {
         case .brokerHeartbeat, .reportLeaders, .metadataChanged, .createTopics, .deleteTopics,
             .createPartitions, .alterConfigs, .reassignPartitions, .alterClientQuotas,
-            .alterAccessRules, .alterUsers, .writeTransactionMarkers, .verifyTransactions:
+            .alterAccessRules, .alterUsers, .writeTransactionMarkers, .verifyTransactions,
+            .writeRecords:
             InterBrokerLimits.frameBytesMax
         case .controllerDiscover, .controllerVerify, .getTopicMetadata, .startPartitionRaftGroup,
             .stopPartitionRaftGroup, .registerBroker, .allocateProducerIDs, .raftStream,
@@ -167,7 +171,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
             .alterAccessRules, .alterUsers, .describeChanges:
             sender == .broker && receiver == .controller
         case .raftStream: sender == receiver
-        case .writeTransactionMarkers, .verifyTransactions:
+        case .writeTransactionMarkers, .verifyTransactions, .writeRecords:
             sender == .broker && receiver == .broker
         }
     }

@@ -28,6 +28,8 @@ public struct TopicConfig: Equatable, Sendable {
         case oneOf([String])
         /// One or more of these texts.
         case someOf([String])
+        /// A name of the kind that topics have, or nothing.
+        case name
     }
 
     /// What a value other than the default does.
@@ -79,6 +81,7 @@ public struct TopicConfig: Equatable, Sendable {
             case .ratio: Double(value).map { (0...1).contains($0) } ?? false
             case .oneOf(let texts): texts.contains(value)
             case .someOf(let texts): Self.isList(value, of: texts)
+            case .name: value.isEmpty || TopicName(value)?.isInternal == false
             }
         guard !isLegal else { return nil }
         return "Invalid value \(value) for configuration \(key ?? name): expected \(expected)"
@@ -102,11 +105,14 @@ public struct TopicConfig: Equatable, Sendable {
             return (texts.count > 1 ? "one of " : "") + texts.joined(separator: ", ")
         case .someOf(let texts):
             return "\(texts.joined(separator: ", ")), or several of them separated by commas"
+        case .name: return "a name of letters, digits, '.', '_' and '-', and no internal topic"
         }
     }
 
     /// The feature level that every broker needs for an allowed value.
     func levelNeeded(by value: String) -> Int {
+        // Older releases do not know these keys, whatever their values are.
+        if Self.ofDelays.contains(self) { return FeatureLevel.delays }
         guard value != defaultValue else { return 1 }
         if self == .cleanupPolicy { return FeatureLevel.cleanedLogs }
         let isNew = name.hasPrefix("compression.") || self == .messageTimestampType
@@ -410,7 +416,9 @@ extension TopicConfig {
     )
 
     /// Every key, in order of names: what DescribeConfigs lists.
-    public static let all: [TopicConfig] = [
+    public static let all: [TopicConfig] = (ofLogs + ofDelays).sorted { $0.name < $1.name }
+
+    private static let ofLogs: [TopicConfig] = [
         cleanupPolicy, compressionGzipLevel, compressionLz4Level, compressionType,
         compressionZstdLevel, deleteRetentionMs, fileDeleteDelayMs, flushMessages,
         flushMs, indexIntervalBytes, martletReplicationFactor, maxCompactionLagMs,

@@ -75,7 +75,7 @@ public struct TopicConfigs: Equatable, Sendable {
         return low
     }
 
-    private func integer(_ config: TopicConfig) -> Int64 {
+    func integer(_ config: TopicConfig) -> Int64 {
         // Values are checked before they are committed; an unreadable one counts as the default.
         Int64(value(config)) ?? Int64(config.defaultValue) ?? 0
     }

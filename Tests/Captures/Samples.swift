@@ -191,5 +191,6 @@ package enum Samples {
                 adds: true
             )
         ]),
+        WriteRecordsRequest(group: 1001, batch: [1, 2, 3]),
     ]
 }

@@ -13,7 +13,7 @@ import Testing
 
     @Test func `every setting of topics but our own has a default that can change`() {
         #expect(BrokerConfig.all.map(\.name) == BrokerConfig.all.map(\.name).sorted())
-        for config in TopicConfig.all where config != .martletReplicationFactor {
+        for config in TopicConfig.all where !config.isMartletsOwn {
             #expect(BrokerConfig.default(of: config)?.values == config, "\(config.name)")
         }
         for config in BrokerConfig.all {

@@ -89,7 +89,12 @@ enum AlterConfigsHandlers {
                 guard seen.insert("\(alteration.resourceType) \(alteration.name)").inserted else {
                     throw ConfigRefusal(.invalidRequest, "Each resource may be named only once.")
                 }
-                changes.append((place, try alteration.change(in: broker.metadata)))
+                let change = try alteration.change(in: broker.metadata)
+                let target = change.set[TopicConfig.martletDeadLetterTopic.name]
+                if let refusal = request.refusal(ofDeadLetterTopic: target, for: change.name) {
+                    throw ConfigRefusal(refusal.error, refusal.message)
+                }
+                changes.append((place, change))
             } catch {
                 results[place].errorCode = error.code.rawValue
                 results[place].message = error.message
@@ -190,10 +195,9 @@ private struct Alteration {
         } else if replacesAll, isGroup {
             change.removed = GroupConfig.all.map(\.name).filter { change.set[$0] == nil }
         } else if replacesAll {
-            // Clients of Kafka name all keys that they know; this one they do not.
-            let own = TopicConfig.martletReplicationFactor
-            change.removed = TopicConfig.all.filter { $0 != own && change.set[$0.name] == nil }
-                .map(\.name)
+            // Clients of Kafka name all keys that they know; Martlet's own they do not.
+            change.removed = TopicConfig.all.filter { !$0.isMartletsOwn }.map(\.name)
+                .filter { change.set[$0] == nil }
         }
         return change
     }

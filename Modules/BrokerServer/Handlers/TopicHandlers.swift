@@ -25,7 +25,10 @@ enum TopicHandlers {
                 continue
             }
             switch newTopic(topic, broker) {
-            case .success(let new): topics.append(new)
+            case .success(let new):
+                let target = new.configs[TopicConfig.martletDeadLetterTopic.name]
+                let refusal = request.refusal(ofDeadLetterTopic: target, for: new.name)
+                if let refusal { refused[topic.name] = refusal } else { topics.append(new) }
             case .failure(let refusal): refused[topic.name] = (refusal.error, refusal.message)
             }
         }

@@ -32,5 +32,6 @@ public func requestConfigs(
             .interBroker,
             VerifyTransactionsHandler(broker: broker)
         ),
+        RequestConfig(.writeRecords, .interBroker, WriteRecordsHandler(broker: broker)),
     ]
 }

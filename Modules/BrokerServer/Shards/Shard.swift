@@ -43,6 +43,8 @@ final class Shard {
     var transactions: TransactionCoordinator?
     /// Asks the coordinators of transactions; nil if this broker serves none.
     var transactionVerifier: (any TransactionVerifier)?
+    /// Writes the broker's own records to any topic; the broker sets it.
+    var recordWriter: RecordWriter?
     /// What takes partitions to other brokers.
     private(set) lazy var reassigner = Reassigner(self)
     /// What keeps the logs from growing for ever.

@@ -1,0 +1,141 @@
+import FoundationEssentials
+import InterBroker
+import InterBrokerProtocol
+import KafkaProtocol
+import Metadata
+import Model
+import NIOCore
+import RaftHost
+import RecordBatch
+
+/// Writes records that the broker itself has made, such as dead letters, to any topic.
+///
+/// Nobody's rights are looked at here, and no header is acted on. The topic's `max.message.bytes`
+/// does not count: a dead letter is larger than the message that it was.
+/// - Thread: the event loop of its shard.
+final class RecordWriter {
+    private unowned let broker: Broker
+
+    init(_ broker: Broker) { self.broker = broker }
+
+    /// Appends records to one partition of a topic, all or none, with the present time.
+    ///
+    /// - Parameters:
+    ///   - spread: chooses the partition: the same number gives the same one.
+    ///   - completion: called once, perhaps before this returns, with `none` when they are
+    ///     committed. After other errors they may have been written all the same.
+    func write(
+        records: [Record],
+        to topic: String,
+        spread: Int,
+        completion: @escaping (KafkaError) -> Void
+    ) {
+        guard !records.isEmpty else { return completion(.none) }
+        guard let info = broker.metadata.topic(named: topic), !info.partitions.isEmpty else {
+            return completion(.unknownTopicOrPartition)
+        }
+        guard !info.name.isInternal else { return completion(.invalidTopicException) }
+        // Compaction would drop a record without a key.
+        guard
+            !broker.metadata.cluster.configs(of: info).isCompacted
+                || records.allSatisfy({ $0.key != nil })
+        else { return completion(.invalidRecord) }
+        var builder = RecordBatchBuilder()
+        let now = broker.unixMilliseconds
+        for record in records {
+            builder.append(
+                key: record.key,
+                value: record.value,
+                headers: record.headers,
+                timestamp: now
+            )
+        }
+        guard builder.size <= WriteRecordsRequest.batchBytesMax else {
+            return completion(.messageTooLarge)
+        }
+        let place = Int(spread.magnitude % UInt(info.partitions.count))
+        send(builder.build(), to: info.partitions[place].group, completion)
+    }
+
+    private func send(
+        _ batch: [UInt8],
+        to group: RaftGroupID,
+        _ completion: @escaping (KafkaError) -> Void
+    ) {
+        guard let leader = broker.leaders.leader(of: group)?.node.broker else {
+            return completion(.leaderNotAvailable)
+        }
+        guard leader != broker.options.brokerID else {
+            return broker.ask(broker.others.map.shard(of: group)) { broker, answer in
+                broker.append(batch, to: group, completion: answer)
+            } then: {
+                completion($0)
+            }
+        }
+        broker.call(leader, WriteRecordsRequest(group: group, batch: batch)) { response in
+            guard let response else { return completion(.networkException) }
+            completion(KafkaError(rawValue: response.errorCode) ?? .unknownServerError)
+        }
+    }
+}
+
+extension Broker {
+    /// Appends a batch that a broker has made to a partition of this shard.
+    func append(
+        _ batch: [UInt8],
+        to group: RaftGroupID,
+        completion: @escaping (KafkaError) -> Void
+    ) {
+        guard let partition = shard.table.partition(of: group), partition.isConfirmedLeader,
+            let replica = partition.replica
+        else { return completion(.notLeaderOrFollower) }
+        guard partition.holdsClientRecords else { return completion(.invalidTopicException) }
+        guard replica.takesClientRecords else { return completion(.kafkaStorageError) }
+        partition.appendOwn(batch) { completion($0.kafkaError) }
+    }
+}
+
+/// Appends records of another broker to a partition that this one leads.
+struct WriteRecordsHandler: InterBrokerRequestHandler {
+    let broker: BrokerReference
+
+    func handle(
+        _ request: WriteRecordsRequest,
+        _ context: RequestContext
+    ) async throws(Refusal) -> WriteRecordsResponse {
+        let batch = [UInt8](request.batch)
+        guard Self.isSound(batch) else { throw .invalidField("batch") }
+        let error: KafkaError = await broker.wait(on: request.group) { broker, done in
+            broker.append(batch, to: request.group, completion: done)
+        }
+        return WriteRecordsResponse(errorCode: error.rawValue)
+    }
+
+    /// Whether it is a plain batch that every consumer can read.
+    private static func isSound(_ batch: [UInt8]) -> Bool {
+        guard let header = try? batch.withUnsafeBytes({ RecordBatchHeader.validate($0) }).get(),
+            header.attributes.isEmpty, !header.hasProducer,
+            let admitted = try? RecordRules().admit(ByteBuffer(bytes: batch), header, now: 0).get()
+        else { return false }
+        return admitted.maxTimestamp == nil
+    }
+}
+
+extension KafkaRequest {
+    /// Why the client may not give a topic this dead letter topic; nil if it may.
+    ///
+    /// The broker writes there for everybody who uses the topic, so who chooses it must be allowed
+    /// to write there.
+    func refusal(
+        ofDeadLetterTopic target: String?,
+        for topic: String
+    ) -> (error: KafkaError, message: String)? {
+        guard let target, !target.isEmpty else { return nil }
+        let key = TopicConfig.martletDeadLetterTopic.name
+        guard target != topic else { return (.invalidConfig, "\(key) must be another topic.") }
+        guard allows(.write, .topic(target)) else {
+            return (.topicAuthorizationFailed, "\(key) needs the right to write to that topic.")
+        }
+        return nil
+    }
+}
