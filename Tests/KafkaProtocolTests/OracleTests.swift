@@ -26,6 +26,16 @@ struct OracleTests {
         "BalanceClusterResponse", "DescribeChangesRequest", "DescribeChangesResponse",
         "OffsetCommitKey", "OffsetCommitValue", "GroupMetadataKey", "GroupMetadataValue",
         "TransactionLogKey", "TransactionLogValue",
+        "ConsumerGroupMetadataValue",
+        "ConsumerGroupMemberMetadataValue",
+        "ConsumerGroupTargetAssignmentMetadataValue",
+        "ConsumerGroupTargetAssignmentMemberValue",
+        "ConsumerGroupCurrentMemberAssignmentValue",
+        "ConsumerGroupRegularExpressionValue",
+        "ShareGroupMetadataValue",
+        "ShareGroupMemberMetadataValue",
+        "ShareGroupCurrentMemberAssignmentValue",
+        "ShareGroupStatePartitionMetadataValue",
     ]
 
     static let names = GoldenTests.types.keys.filter { !absent.contains($0) }.sorted()

@@ -295,7 +295,11 @@ public struct ShareFetchResponse: KafkaMessage {
                 acknowledgeErrorCode = try reader.readInteger(as: Int16.self)
                 acknowledgeErrorMessage = try reader.readNullableString(flexible: flexible)
                 currentLeader = try LeaderIdAndEpoch(reading: &reader, version: version)
-                records = try reader.readNullableBytes(flexible: flexible)
+                if version <= 0 {
+                    records = try reader.readNullableBytes(flexible: flexible)
+                } else {
+                    records = try reader.readBytes(flexible: flexible)
+                }
                 acquiredRecords = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try AcquiredRecords(reading: &inner, version: version) }
                 if flexible { try reader.skipTaggedFields() }
             }
@@ -309,7 +313,11 @@ public struct ShareFetchResponse: KafkaMessage {
                 writer.writeInteger(acknowledgeErrorCode)
                 writer.writeNullableString(acknowledgeErrorMessage, flexible: flexible)
                 currentLeader.write(to: &writer, version: version)
-                writer.writeNullableBytes(records, flexible: flexible)
+                if version <= 0 {
+                    writer.writeNullableBytes(records, flexible: flexible)
+                } else {
+                    writer.writeBytes((records ?? ByteBuffer()), flexible: flexible)
+                }
                 writer.writeArray(acquiredRecords, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
                 if flexible { writer.writeUnsignedVarint(0) }
             }

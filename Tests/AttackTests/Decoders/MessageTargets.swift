@@ -221,6 +221,21 @@ extension ApiKey {
         case .listConfigResources:
             (ListConfigResourcesRequest.self, ListConfigResourcesResponse.self)
         case .unregisterBroker: (UnregisterBrokerRequest.self, UnregisterBrokerResponse.self)
+        case .consumerGroupHeartbeat:
+            (ConsumerGroupHeartbeatRequest.self, ConsumerGroupHeartbeatResponse.self)
+        case .consumerGroupDescribe:
+            (ConsumerGroupDescribeRequest.self, ConsumerGroupDescribeResponse.self)
+        case .shareGroupHeartbeat:
+            (ShareGroupHeartbeatRequest.self, ShareGroupHeartbeatResponse.self)
+        case .shareGroupDescribe: (ShareGroupDescribeRequest.self, ShareGroupDescribeResponse.self)
+        case .shareFetch: (ShareFetchRequest.self, ShareFetchResponse.self)
+        case .shareAcknowledge: (ShareAcknowledgeRequest.self, ShareAcknowledgeResponse.self)
+        case .describeShareGroupOffsets:
+            (DescribeShareGroupOffsetsRequest.self, DescribeShareGroupOffsetsResponse.self)
+        case .alterShareGroupOffsets:
+            (AlterShareGroupOffsetsRequest.self, AlterShareGroupOffsetsResponse.self)
+        case .deleteShareGroupOffsets:
+            (DeleteShareGroupOffsetsRequest.self, DeleteShareGroupOffsetsResponse.self)
         case .addRaftVoter: (AddRaftVoterRequest.self, AddRaftVoterResponse.self)
         case .removeRaftVoter: (RemoveRaftVoterRequest.self, RemoveRaftVoterResponse.self)
         case .scrubTopic: (ScrubTopicRequest.self, ScrubTopicResponse.self)
