@@ -141,6 +141,8 @@ let modules: [Target] = [
     clibrary("CLZ4", pkgConfig: "liblz4", apt: "liblz4-dev"),
     clibrary("CZstd", pkgConfig: "libzstd", apt: "libzstd-dev"),
     module("Compression", ["CZlib", "CSnappy", "CLZ4", "CZstd"]),
+    clibrary("CPCRE2", pkgConfig: "libpcre2-8", apt: "libpcre2-dev"),
+    module("Patterns", ["CPCRE2"]),
     module("Telemetry", [metrics]),
     clibrary("CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
     module("Settings", ["Model", "CYAML"]),
@@ -206,7 +208,7 @@ let modules: [Target] = [
         [
             "Model", "Metadata", "KafkaProtocol", "RecordBatch", "Compression", "Compaction",
             "Disk", "Raft", "RaftLog", "RaftHost", "InterBroker", "InterBrokerProtocol", "Systemd",
-            "Telemetry", "Security", "TLS", nioCore, nioPosix, logging, deque,
+            "Telemetry", "Security", "TLS", "Patterns", nioCore, nioPosix, logging, deque,
         ]
     ),
     module("Console", ["Model", "Telemetry", "TLS", nioCore, nioPosix, nioHTTP1]),
@@ -323,6 +325,7 @@ let testTargets: [Target] = [
     tests("Disk"),
     tests("Backup", ["Model", "Disk", "RecordBatch"]),
     tests("Compression", exclude: ["make_streams.py"]),
+    tests("Patterns"),
     tests("Telemetry", [metrics]),
     tests("Settings", ["Model"]),
     tests("Cryptography"),

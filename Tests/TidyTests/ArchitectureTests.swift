@@ -11,7 +11,7 @@ import Testing
         "CISAL": 1, "RecordBatch": 1, "Metadata": 1, "KafkaProtocol": 1, "InterBrokerProtocol": 1,
         "CSystemd": 2, "Systemd": 2, "Disk": 2, "CZlib": 2, "CSnappy": 2, "CLZ4": 2, "CZstd": 2,
         "Compression": 2, "Telemetry": 2, "CYAML": 2, "Settings": 2, "Security": 2,
-        "COpenSSL": 2, "Cryptography": 2, "Certificates": 2, "TLS": 2,
+        "COpenSSL": 2, "Cryptography": 2, "Certificates": 2, "TLS": 2, "CPCRE2": 2, "Patterns": 2,
         "RaftLog": 3, "Compaction": 3, "InterBroker": 3, "KafkaClient": 3, "Backup": 3, "Daemon": 3,
         "JournalHistory": 3,
         "RaftHost": 4, "RaftTransport": 4,
@@ -87,7 +87,7 @@ import Testing
         "Systemd -> CSystemd", "Compression -> CZlib", "Compression -> CSnappy",
         "Compression -> CLZ4", "Compression -> CZstd", "Settings -> CYAML",
         "Compaction -> RaftLog", "RaftTransport -> RaftHost", "Cryptography -> COpenSSL",
-        "Certificates -> COpenSSL", "Security -> Cryptography",
+        "Certificates -> COpenSSL", "Security -> Cryptography", "Patterns -> CPCRE2",
     ]
 
     @Test func `the pure floors know no clock, file, socket, thread or chance`() {
@@ -155,7 +155,7 @@ import Testing
             ("CSystemd", ["Systemd"]), ("CYAML", ["Settings"]), ("CISAL", ["RecordBatch"]),
             ("CZlib", ["Compression"]), ("CSnappy", ["Compression"]), ("CLZ4", ["Compression"]),
             ("CZstd", ["Compression"]), ("COpenSSL", ["Cryptography", "Certificates"]),
-            ("NIOSSL", ["TLS"]),
+            ("NIOSSL", ["TLS"]), ("CPCRE2", ["Patterns"]),
             // Files of data belong to Disk. The others read a setting, a credential or /proc, set
             // up threads and signals, look addresses up, and read certificates.
             (

@@ -5,7 +5,11 @@ extension ConsumerGroupCoordinator {
     /// Answers DeleteGroups for one group; `answer` gets Kafka's code once the group is deleted.
     func deleteGroup(_ id: String, answer: @escaping (Int16) -> Void) {
         switch partition(of: id) {
-        case .success(let partition): partition.delete(id) { answer($0.code) }
+        case .success(let partition):
+            if let live = partition.modern[id], live.group.kind == .share {
+                return deleteShareGroup(live, of: partition) { answer($0.code) }
+            }
+            partition.delete(id) { answer($0.code) }
         case .failure(let error): answer(error.rawValue)
         }
     }

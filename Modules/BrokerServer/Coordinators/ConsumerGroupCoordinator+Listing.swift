@@ -3,7 +3,7 @@ import Model
 import NIOCore
 
 extension ConsumerGroupCoordinator {
-    /// Answers DescribeGroups; a group that does not exist is "Dead", and since version 6 an error.
+    /// Answers DescribeGroups; what is no classic group is "Dead", and since version 6 an error.
     func describeGroups(
         _ request: DescribeGroupsRequest,
         _ client: CoordinatorClient,
@@ -25,7 +25,9 @@ extension ConsumerGroupCoordinator {
                     described.groupState = ClassicGroup.State.dead.rawValue
                     guard client.apiVersion >= 6 else { break }
                     described.errorCode = KafkaError.groupIDNotFound.rawValue
-                    described.errorMessage = "Group \(id) not found."
+                    let isOther = partition.modern[id] != nil
+                    described.errorMessage =
+                        "Group \(id) \(isOther ? "is not classic" : "not found")."
                 }
             }
             return described
@@ -72,28 +74,24 @@ extension ConsumerGroupCoordinator {
         )
     }
 
-    /// The protocol that all groups here follow, as Kafka names it since there is another
-    /// (KIP-848).
-    private static let groupType = "classic"
-
     private static func response(
         to request: ListGroupsRequest,
         _ listings: [ConsumerGroupList],
         _ error: KafkaError?
     ) -> ListGroupsResponse {
         let wanted = Set(request.statesFilter.map { $0.lowercased() })
-        let types = request.typesFilter.map { $0.lowercased() }
+        let types = Set(request.typesFilter.map { $0.lowercased() })
         var response = ListGroupsResponse()
         response.errorCode = error.code
-        guard types.isEmpty || types.contains(groupType) else { return response }
         for group in listings.flatMap({ $0.list() }) {
             let state = group.state.rawValue
             guard wanted.isEmpty || wanted.contains(state.lowercased()) else { continue }
+            guard types.isEmpty || types.contains(group.type) else { continue }
             var one = ListGroupsResponse.ListedGroup()
             one.groupId = group.id
             one.protocolType = group.protocolType
             one.groupState = state
-            one.groupType = groupType
+            one.groupType = group.type
             response.groups.append(one)
         }
         return response

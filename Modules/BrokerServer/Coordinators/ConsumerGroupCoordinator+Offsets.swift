@@ -102,7 +102,12 @@ extension ConsumerGroupCoordinator {
             }
         }
         switch partition(of: request.groupId) {
-        case .success(let partition): partition.fetchOffsets(request.groupId, completion: respond)
+        case .success(let partition):
+            let group = partition.modern[request.groupId]?.group
+            if let error = group?.refusal(ofFetchBy: request.memberId, epoch: request.memberEpoch) {
+                return respond(.failure(error))
+            }
+            partition.fetchOffsets(request.groupId, completion: respond)
         case .failure(let error): respond(.failure(error))
         }
     }

@@ -24,7 +24,14 @@ final class ConsumerGroupCoordinator {
         var clock: () -> CoordinatorTime
         /// What makes long answers on another thread; without it all of them are made here.
         var background: BackgroundWork?
+        /// What the groups need whose partitions are assigned here.
+        var modern = ModernGroupSurroundings()
     }
+
+    /// Removes what a share group has stored in the partitions of some topics, before it is deleted.
+    var removeShareState:
+        (_ group: String, _ topics: [TopicID], _ completion: @escaping (KafkaError?) -> Void) ->
+            Void = { $2(nil) }
 
     private let eventLoop: any EventLoop
     private let settings: ConsumerGroupSettings
@@ -84,7 +91,8 @@ final class ConsumerGroupCoordinator {
                         retentionTime: shard.retentionTime
                     )
                 },
-                background: shard.background
+                background: shard.background,
+                modern: ModernGroupSurroundings(shard)
             ),
             logger: shard.logger
         )
@@ -113,6 +121,7 @@ final class ConsumerGroupCoordinator {
             isTopicDeleted: surroundings.isTopicDeleted,
             clock: surroundings.clock
         )
+        partition.surroundings = surroundings.modern
         let logger = logger
         partition.loaded = { BrokerLogLines.loadedGroups(of: $0, logger) }
         partitions[number] = partition
@@ -166,11 +175,28 @@ final class ConsumerGroupCoordinator {
     /// The topic that has a name now.
     func stamp(of topic: String) -> TopicStamp? { surroundings.stamp(topic) }
 
+    /// The topics as they are now.
+    var topics: any TopicCatalog { surroundings.modern.topics() }
+
     var unixMilliseconds: Int64 { surroundings.clock().unixMilliseconds }
 
     /// An id for a new member: what it calls itself, and something unique.
     func freshMemberID(_ name: String) -> String {
         "\(name.prefix(64))-\(UniqueID(using: &random))"
+    }
+}
+
+extension ModernGroupSurroundings {
+    fileprivate init(_ shard: Shard) {
+        self.init(
+            topics: { [unowned shard] in shard.shared.metadata },
+            timing: { [unowned shard] in
+                GroupTiming(shard.shared.metadata.groupSettings(of: $0), $1)
+            },
+            assigning: shard.background,
+            // A thread of its own: a costly pattern must not hold up long requests.
+            matching: BackgroundWork(name: "patterns", eventLoop: shard.eventLoop)
+        )
     }
 }
 

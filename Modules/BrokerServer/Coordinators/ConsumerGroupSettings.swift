@@ -39,6 +39,24 @@ public struct ConsumerGroupSettings: Sendable {
     public var offsetsRetention: TimeAmount = .hours(7 * 24)
     /// How often groups are looked through for expired offsets; 10 min.
     public var offsetsCheckInterval: TimeAmount = .minutes(10)
+    /// Bytes of the ids of a member, its instance and its rack where the coordinator assigns.
+    static let nameBytesMax = 1_024
+    /// Bytes of identities and subscriptions of a group that the coordinator assigns; 4 MB.
+    var modernGroupBytesMax = 4_000_000
+    /// The shortest time between two changes of the targets of such a group; 500 ms.
+    var assignmentInterval: TimeAmount = .milliseconds(500)
+    /// Partitions and subscriptions that are assigned on the event loop; more on a thread.
+    var assignmentSizeMax = 500
+    /// The time between heartbeats of a member whose partitions are about to change; 100 ms.
+    var shortHeartbeatInterval: TimeAmount = .milliseconds(100)
+    /// Different patterns that the members of one group may subscribe with; 100.
+    var patternsMax = 100
+    /// Processor time for comparing one pattern with all topics; 2 s.
+    var patternTimeMax: TimeAmount = .seconds(2)
+    /// Topics that a pattern may match; 10,000.
+    var groupTopicsMax = 10_000
+    /// Topics that the patterns of a group may match, counted for each member; 4,000,000.
+    var matchesMax = 4_000_000
     /// The defaults.
     public init() {}
 }

@@ -7,6 +7,11 @@ struct OffsetToCommit: Equatable, Sendable {
     let topic: String
     let partition: Int32
     let offset: CommittedOffset
+
+    /// The partition as groups name it that the coordinator assigns.
+    var groupPartition: GroupPartition? {
+        offset.topic.map { GroupPartition(topic: $0.id, partition: partition) }
+    }
 }
 
 /// Who commits: a member of a generation, or nobody in particular.
@@ -49,7 +54,7 @@ extension OffsetsPartition {
             completion(results)
         }
         func refuse(_ error: KafkaError) { completion(offsets.map { _ in error }) }
-        if let error = refusal(of: committer, in: id) { return refuse(error) }
+        if let error = refusal(of: committer, in: id, offsets) { return refuse(error) }
         guard let transaction, !offsets.isEmpty else {
             return write(offsets, of: id, completion: completion)
         }
@@ -57,7 +62,9 @@ extension OffsetsPartition {
         log.confirm(transaction) { [weak self] error in
             guard let self else { return refuse(.notCoordinator) }
             // Meanwhile the group may have gone on without this member.
-            if let error = error ?? self.refusal(of: committer, in: id) { return refuse(error) }
+            if let error = error ?? self.refusal(of: committer, in: id, offsets) {
+                return refuse(error)
+            }
             self.write(offsets, of: id, in: transaction, completion: completion)
         }
     }
@@ -148,15 +155,24 @@ extension OffsetsPartition {
         guard case .active = phase, let now = clock().retentionTime else { return }
         let retention = settings.offsetsRetention.nanoseconds / 1_000_000
         writeTombstones(store.tombstones(where: isTopicDeleted()))
-        for id in store.groups.keys.sorted() where committing[id] == nil {
+        for id in store.groups.keys.sorted() where committing[id] == nil && modernWrites[id] == nil
+        {
             var used: Set<String>?
+            if let live = modern[id] {
+                // As in Kafka, a share group stays until it is deleted.
+                guard live.group.kind == .consumer else { continue }
+                guard live.group.knowsTopicsInUse else { continue }
+                if !live.group.members.isEmpty { used = live.group.topicsInUse }
+            }
             if let group = groups[id], !group.isIdle {
                 guard group.state == .stable, let topics = group.topicsInUse else { continue }
                 used = topics
             }
             let records = store.expired(id, now: now, retention: retention, besides: used)
-            if records.contains(.group(id, nil)) { forget(id) }
+            let isGone = records.contains(.group(id, nil))
+            if isGone { forget(id) }
             writeTombstones(records)
+            if isGone, let live = modern[id] { dissolve(live, with: []) { _ in } }
         }
     }
 
@@ -177,14 +193,24 @@ extension OffsetsPartition {
 extension OffsetsPartition {
     /// Deletes a group that has no members, with all that it has committed.
     func delete(_ id: String, completion: @escaping (KafkaError?) -> Void) {
-        if let error = unavailable { return completion(error) }
-        guard let group = describe(id) else { return completion(.groupIDNotFound) }
-        guard group.state == .empty else { return completion(.nonEmptyGroup) }
+        if let error = unavailable(for: id) { return completion(error) }
+        guard let state = modern[id]?.group.state ?? describe(id)?.state.shown else {
+            return completion(.groupIDNotFound)
+        }
+        guard state == .empty else { return completion(.nonEmptyGroup) }
         // What is on its way into the log stands there before these.
         let late = (committing[id] ?? [:]).keys.map {
             OffsetsRecord.offset(group: id, topic: $0.topic, partition: $0.partition, nil)
         }
-        write(store.tombstones(ofGroup: id) + late + [.group(id, nil)]) { [weak self] error in
+        let offsets = store.tombstones(ofGroup: id) + late
+        if let live = modern[id] {
+            // They may need many batches, so they are not a part of the group's own change.
+            var failure: KafkaError?
+            write(offsets) { failure = $0 }
+            guard failure == nil else { return completion(failure) }
+            return dissolve(live, with: []) { completion(failure ?? $0) }
+        }
+        write(offsets + [.group(id, nil)]) { [weak self] error in
             // Unless somebody has joined meanwhile.
             if error == nil { self?.forgetIfIdle(id) }
             completion(error)
@@ -200,12 +226,17 @@ extension OffsetsPartition {
         _ places: [OffsetPlace],
         completion: @escaping (Result<[KafkaError?], KafkaError>) -> Void
     ) {
-        if let error = unavailable { return completion(.failure(error)) }
-        guard let group = describe(id) else { return completion(.failure(.groupIDNotFound)) }
-        guard group.state == .empty || group.protocolType == "consumer" else {
-            return completion(.failure(.nonEmptyGroup))
+        if let error = unavailable(for: id) { return completion(.failure(error)) }
+        let used: Set<String>?
+        if let group = modern[id]?.group, group.kind == .consumer {
+            used = group.knowsTopicsInUse ? group.topicsInUse : nil
+        } else {
+            guard let group = describe(id) else { return completion(.failure(.groupIDNotFound)) }
+            guard group.state == .empty || group.protocolType == "consumer" else {
+                return completion(.failure(.nonEmptyGroup))
+            }
+            used = group.topicsInUse
         }
-        let used = group.topicsInUse
         let results = places.map { place -> KafkaError? in
             used?.contains(place.topic) ?? true ? .groupSubscribedToTopic : nil
         }

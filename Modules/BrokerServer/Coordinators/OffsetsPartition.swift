@@ -36,8 +36,15 @@ final class OffsetsPartition {
 
     /// The partition's replica.
     private(set) weak var log: (any OffsetsLog)?
-    /// The groups that are coordinated here, by name.
+    /// The classic groups that are coordinated here, by name.
     private(set) var groups: [String: ClassicGroup] = [:]
+    /// The other groups; no name is in both tables.
+    var modern: [String: LiveModernGroup] = [:]
+    /// Their changes that are not committed yet.
+    var modernWrites: [String: GroupWrites] = [:]
+    /// None of them has anything due before this.
+    var modernWakeAt = NIODeadline.distantFuture
+    var surroundings = ModernGroupSurroundings()
     private var waiting: [WaitingRequestID: Waiter] = [:]
     private var nextTicket: UInt64 = 1
     let clock: () -> CoordinatorTime
@@ -133,13 +140,7 @@ extension OffsetsPartition {
         guard leadership.isConfirmed else { return unload(to: .loading) }
         guard phase != .active(leadership.term) else { return }
         unload(to: .loading)
-        let now = clock()
-        for (id, stored) in store.groups {
-            guard let image = stored.image else { continue }
-            let group = ClassicGroup(id: id, image: image, settings: settings, now: now)
-            wakeAt = min(wakeAt, group.wakeAt)
-            groups[id] = group
-        }
+        for id in store.groups.keys { load(id) }
         phase = .active(leadership.term)
         loaded(self)
         // Topics may have been deleted while nobody coordinated.
@@ -151,12 +152,37 @@ extension OffsetsPartition {
         store = StoredGroups()
     }
 
+    /// Makes a live group of what is stored under a name.
+    private func load(_ id: String) {
+        guard let image = store.groups[id]?.image else { return loadModern(id) }
+        adopt(ClassicGroup(id: id, image: image, settings: settings, now: clock()))
+    }
+
+    /// Makes a live group anew, since the log has not taken one of its changes.
+    func reload(_ id: String) {
+        modern[id] = nil
+        dropClassic(id, .coordinatorNotAvailable)
+        load(id)
+    }
+
+    /// Coordinates a classic group from now on.
+    func adopt(_ group: ClassicGroup) {
+        wakeAt = min(wakeAt, group.wakeAt)
+        groups[group.id] = group
+    }
+
+    /// Drops a classic group; whoever waits for it gets the error.
+    func dropClassic(_ id: String, _ error: KafkaError) {
+        guard var group = groups.removeValue(forKey: id) else { return }
+        perform(group.die(error), of: id)
+    }
+
     /// Drops the live groups; whoever waits must look for the coordinator again.
     private func unload(to next: Phase) {
         phase = next
         let dropped = groups
-        groups = [:]
-        wakeAt = .distantFuture
+        (groups, modern, modernWrites) = ([:], [:], [:])
+        (wakeAt, modernWakeAt) = (.distantFuture, .distantFuture)
         for var group in dropped.values { perform(group.die(.notCoordinator), of: group.id) }
         precondition(waiting.isEmpty, "\(waiting.count) requests wait without a group")
     }
@@ -184,10 +210,22 @@ extension OffsetsPartition {
             completion(JoinAnswer(error: error, memberID: request.memberID))
         }
         if id.isEmpty { return refuse(.invalidGroupID) }
-        if let error = unavailable { return refuse(error) }
+        if let live = modern[id], live.group.kind == .consumer, live.group.members.isEmpty {
+            makeClassic(live)
+        }
+        if let error = unavailable(for: id) { return refuse(error) }
+        if let live = modern[id] {
+            // An empty one is still there if the log has refused to end it.
+            guard live.group.kind == .share || !live.group.members.isEmpty else {
+                return refuse(.coordinatorNotAvailable)
+            }
+            return join(live, request, completion: completion)
+        }
         if groups[id] == nil {
             guard request.memberID.isEmpty else { return refuse(.unknownMemberID) }
-            guard groups.count < settings.groupsMax else { return refuse(.groupMaxSizeReached) }
+            guard groups.count + modern.count < settings.groupsMax else {
+                return refuse(.groupMaxSizeReached)
+            }
         }
         guard waiting.count < settings.parkedRequestsMax else {
             return refuse(.coordinatorNotAvailable)
@@ -208,8 +246,9 @@ extension OffsetsPartition {
         completion: @escaping (SyncAnswer) -> Void
     ) {
         // A client does not retry a sync: sent back to join, it finds out by itself.
-        let error = phase == .loading ? .rebalanceInProgress : unavailable
+        let error = phase == .loading ? .rebalanceInProgress : unavailable(for: id)
         if let error { return completion(SyncAnswer(error: error)) }
+        if let live = modern[id] { return sync(live, request, completion: completion) }
         guard groups[id] != nil else { return completion(SyncAnswer(error: .unknownMemberID)) }
         guard waiting.count < settings.parkedRequestsMax else {
             return completion(SyncAnswer(error: .coordinatorNotAvailable))
@@ -228,7 +267,12 @@ extension OffsetsPartition {
     ) -> KafkaError? {
         // Nobody can be thrown out before the groups are known.
         if phase == .loading { return nil }
-        if let error = unavailable { return error }
+        if let error = unavailable(for: id) { return error }
+        if let live = modern[id] {
+            return change(live) {
+                $0.heartbeat(memberID, instanceID: instanceID, generation: generation, $1)
+            }
+        }
         let now = clock()
         return groups[id]?
             .heartbeat(memberID, instanceID: instanceID, generation: generation, now: now)
@@ -237,7 +281,8 @@ extension OffsetsPartition {
 
     /// Takes a LeaveGroup: an error for the whole of it, or one result for each member.
     func leave(_ id: String, _ leaving: [LeavingMember]) -> Result<[KafkaError?], KafkaError> {
-        if let error = unavailable { return .failure(error) }
+        if let error = unavailable(for: id) { return .failure(error) }
+        if let live = modern[id] { return .success(change(live) { $0.leave(leaving, $1.now) }) }
         guard groups[id] != nil else { return .success(leaving.map { _ in .unknownMemberID }) }
         let now = clock()
         var results: [KafkaError?] = []
@@ -254,6 +299,7 @@ extension OffsetsPartition {
     /// Lets time pass for every group that has something due.
     func tick() {
         let now = clock()
+        tickModernGroups(now)
         guard wakeAt <= now.uptime, case .active = phase else { return }
         wakeAt = .distantFuture
         for id in Array(groups.keys) {
@@ -326,8 +372,13 @@ extension OffsetsPartition {
     func forget(_ id: String) { groups[id] = nil }
 
     /// Why a commit may not be written; it counts as a sign of life of the member.
-    func refusal(of committer: Committer, in id: String) -> KafkaError? {
-        if let error = unavailable { return error }
+    func refusal(of committer: Committer, in id: String, _ offsets: [OffsetToCommit] = [])
+        -> KafkaError?
+    {
+        if let error = unavailable(for: id) { return error }
+        if let live = modern[id] {
+            return live.group.refusal(of: committer) { offsets.map(\.groupPartition) }
+        }
         let now = clock()
         if groups[id] != nil {
             return groups[id]?.mayCommit(
@@ -358,6 +409,7 @@ extension OffsetsPartition {
     func write(
         _ records: [OffsetsRecord],
         in transaction: OffsetsTransaction? = nil,
+        isOneBatch: Bool = false,
         completion: @escaping (KafkaError?) -> Void
     ) {
         guard !records.isEmpty else { return completion(nil) }
@@ -367,7 +419,7 @@ extension OffsetsPartition {
         let batches = OffsetsRecordCodec.batches(
             records,
             timestamp: clock().unixMilliseconds,
-            bytesMax: settings.batchBytesMax,
+            bytesMax: isOneBatch ? .max : settings.batchBytesMax,
             producer: transaction.map { ($0.producerID, $0.producerEpoch) }
         )
         var missing = batches.count
@@ -389,16 +441,19 @@ extension OffsetsPartition {
 // MARK: What administrators ask
 
 extension OffsetsPartition {
-    /// A group as it is now; nil if there is none.
+    /// A classic group as it is now; nil if there is none.
     func describe(_ id: String) -> ClassicGroup? {
         if let group = groups[id] { return group }
-        guard store.groups[id] != nil else { return nil }
+        guard modern[id] == nil, store.groups[id] != nil else { return nil }
         return ClassicGroup(id: id, settings: settings, now: clock())
     }
 
     /// The states of the live groups.
-    var states: [ClassicGroup.State] { groups.values.map(\.state) }
+    var states: [GroupState] { groups.values.map(\.state.shown) + modern.values.map(\.group.state) }
 
     /// The groups as they are now, to be listed on any thread.
-    var listing: ConsumerGroupList { ConsumerGroupList(live: groups, stored: store.groups) }
+    var listing: ConsumerGroupList {
+        let others = modern.mapValues { ($0.group.kind, $0.group.state) }
+        return ConsumerGroupList(live: groups, modern: others, stored: store.groups)
+    }
 }

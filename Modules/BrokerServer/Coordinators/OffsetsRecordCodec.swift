@@ -6,7 +6,8 @@ import RecordBatch
 /// The records of `__consumer_offsets` in Kafka's own formats, so that Kafka's tools can read them.
 ///
 /// - Shape: keys and values begin with an int16 version. Keys: version 1 is an offset, version 2 a
-///   group. Values are written in version 3. A null value is a tombstone.
+///   group; `ModernRecordCodec` has the others. Values are written in version 3. A null value is a
+///   tombstone.
 ///   An offset's record has a header `martlet-topic`, which other readers pass over: the topic's id
 ///   (16 bytes) and the version of the metadata that had it (8 bytes), big endian.
 /// - Source: Apache Kafka, OffsetCommitKey/Value.json and GroupMetadataKey/Value.json.
@@ -103,7 +104,7 @@ enum OffsetsRecordCodec {
             guard (stored == nil) == (value == nil) else { return nil }
             return .group(key.group, stored.map { StoredClassicGroup($0) })
         }
-        return nil
+        return ModernRecordCodec.read(key: key, value: value)
     }
 
     private static let topicHeader = Array("martlet-topic".utf8)
@@ -150,6 +151,8 @@ enum OffsetsRecordCodec {
                 bytes(of: key, version: groupKeyVersion),
                 image.map { bytes(of: $0.message, version: valueVersion) }
             )
+        case .modern(let group, let kind, let record):
+            return ModernRecordCodec.bytes(of: record, group, kind)
         }
     }
 

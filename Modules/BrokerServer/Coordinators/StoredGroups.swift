@@ -32,6 +32,7 @@ struct PendingOffset: Equatable, Sendable {
 enum OffsetsRecord: Equatable, Sendable {
     case offset(group: String, topic: String, partition: Int32, CommittedOffset?)
     case group(String, StoredClassicGroup?)
+    case modern(String, ModernGroupKind, ModernRecord)
 }
 
 /// What the records of one partition of `__consumer_offsets` say: every replica keeps it.
@@ -42,7 +43,9 @@ struct StoredGroups: Equatable, Sendable {
 
     /// A group as stored.
     struct Group: Equatable, Sendable {
+        /// A group is classic or modern, never both.
         var image: StoredClassicGroup?
+        var modern: StoredModernGroup?
         var offsets: [String: [Int32: CommittedOffset]] = [:]
         var offsetCount = 0
         /// What open transactions will commit, by their producers.
@@ -50,7 +53,7 @@ struct StoredGroups: Equatable, Sendable {
         /// Only what is newer than the committed offset: the rest would change nothing.
         var pending: [Place: [Int64: PendingOffset]] = [:]
 
-        var isEmpty: Bool { image == nil && offsetCount == 0 && pending.isEmpty }
+        var isEmpty: Bool { image == nil && modern == nil && offsetCount == 0 && pending.isEmpty }
     }
 
     private(set) var groups: [String: Group] = [:]
@@ -62,7 +65,10 @@ struct StoredGroups: Equatable, Sendable {
         switch record {
         case .group(let id, let image):
             groups[id, default: Group()].image = image
+            if image != nil { groups[id]?.modern = nil }
             dropIfEmpty(id)
+        case .modern(let id, let kind, let record):
+            apply(record, of: id, kind)
         case .offset(let id, let topic, let partition, let offset):
             // Whatever transactions have for this partition is older.
             if !transactions.isEmpty {
@@ -70,6 +76,20 @@ struct StoredGroups: Equatable, Sendable {
             }
             set(offset, id, topic, partition)
         }
+    }
+
+    private mutating func apply(_ record: ModernRecord, of id: String, _ kind: ModernGroupKind) {
+        let exists = groups[id]?.modern?.kind == kind
+        if !exists, case .epoch(.some) = record {
+            groups[id, default: Group()].modern = StoredModernGroup(kind: kind)
+            groups[id]?.image = nil
+        } else if !exists {
+            return
+        }
+        groups[id]?.modern?.apply(record)
+        guard case .epoch(nil) = record else { return }
+        groups[id]?.modern = nil
+        dropIfEmpty(id)
     }
 
     /// Takes the next committed record of a producer's open transaction, from a batch at `offset`.
@@ -198,6 +218,9 @@ extension StoredGroups {
         var records: [OffsetsRecord] = []
         for (id, group) in groups.sorted(by: { $0.key < $1.key }) {
             if let image = group.image { records.append(.group(id, image)) }
+            if let modern = group.modern {
+                records += modern.records.map { .modern(id, modern.kind, $0) }
+            }
             for (topic, partitions) in group.offsets.sorted(by: { $0.key < $1.key }) {
                 for (partition, offset) in partitions.sorted(by: { $0.key < $1.key }) {
                     records.append(
@@ -280,7 +303,8 @@ extension StoredGroups {
         besides used: Set<String>? = nil
     ) -> [OffsetsRecord] {
         guard let group = groups[id] else { return [] }
-        let since = used == nil ? group.image?.stateTimestamp ?? Int64.min : Int64.min
+        let emptySince = group.image?.stateTimestamp ?? group.modern?.stamp.timestamp
+        let since = used == nil ? emptySince ?? Int64.min : Int64.min
         var records: [OffsetsRecord] = []
         for topic in group.offsets.keys.sorted() where used?.contains(topic) != true {
             for (partition, offset) in (group.offsets[topic] ?? [:]).sorted(by: { $0.key < $1.key })
@@ -288,7 +312,7 @@ extension StoredGroups {
                 records.append(.offset(group: id, topic: topic, partition: partition, nil))
             }
         }
-        if used == nil, group.image != nil, group.pending.isEmpty,
+        if used == nil, emptySince != nil, group.pending.isEmpty,
             records.count == group.offsetCount
         {
             records.append(.group(id, nil))

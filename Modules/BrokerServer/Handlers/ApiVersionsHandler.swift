@@ -36,9 +36,13 @@ enum ApiVersionsHandler {
     /// 2.0.2.
     private static let readsTags: Set<String> = ["martlet", "apache-kafka-java", "kafka-python"]
 
-    /// Kafka's feature by which clients know that each transaction may have an epoch of its own
-    /// (KIP-890), and the level that says so.
-    private static let (transactionFeature, transactionLevel) = ("transaction.version", Int16(2))
+    /// Kafka's features, each with the level of it that is served and our level that brings it.
+    private static let kafkaFeatures: [(name: String, level: Int16, since: Int)] = [
+        // Each transaction may have an epoch of its own (KIP-890).
+        ("transaction.version", 2, FeatureLevel.transactions),
+        ("group.version", 1, FeatureLevel.consumerProtocol),
+        ("share.version", 1, FeatureLevel.shareGroups),
+    ]
 
     private static func addFeatures(
         to response: inout ApiVersionsResponse,
@@ -46,24 +50,24 @@ enum ApiVersionsHandler {
     ) {
         var supported = ApiVersionsResponse.SupportedFeatureKey()
         supported.name = FeatureLevel.featureName
+        // Clients before 3.9 cannot read a range that begins with 0.
         supported.minVersion = 1
         supported.maxVersion = Int16(clamping: FeatureLevel.newest)
-        var transactions = ApiVersionsResponse.SupportedFeatureKey()
-        transactions.name = transactionFeature
-        // Clients before 3.9 cannot read a range that begins with 0.
-        transactions.minVersion = 1
-        transactions.maxVersion = transactionLevel
-        response.supportedFeatures = [supported, transactions]
+        response.supportedFeatures = [supported]
+        for feature in kafkaFeatures {
+            (supported.name, supported.maxVersion) = (feature.name, feature.level)
+            response.supportedFeatures.append(supported)
+        }
         guard metadata.version > 0 else { return }
         var finalized = ApiVersionsResponse.FinalizedFeatureKey()
         finalized.name = FeatureLevel.featureName
         finalized.minVersionLevel = 1
         finalized.maxVersionLevel = Int16(clamping: metadata.featureLevel)
         response.finalizedFeatures = [finalized]
-        if metadata.featureLevel >= FeatureLevel.transactions {
-            finalized.name = transactionFeature
-            finalized.minVersionLevel = transactionLevel
-            finalized.maxVersionLevel = transactionLevel
+        for feature in kafkaFeatures where metadata.featureLevel >= feature.since {
+            finalized.name = feature.name
+            finalized.minVersionLevel = feature.level
+            finalized.maxVersionLevel = feature.level
             response.finalizedFeatures.append(finalized)
         }
         response.finalizedFeaturesEpoch = Int64(clamping: metadata.version.rawValue)

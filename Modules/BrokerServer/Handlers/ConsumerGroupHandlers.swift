@@ -181,7 +181,7 @@ enum ConsumerGroupHandlers {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         let body = try DescribeGroupsRequest(reading: &reader, version: request.version)
-        let client = client(request)
+        let client = CoordinatorClient(request)
         let access = request.access
         // Each shard describes those that it coordinates; none has the number -1.
         let shards = body.groups.once(by: \.self).map { id in
@@ -214,7 +214,7 @@ enum ConsumerGroupHandlers {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         let body = try ListGroupsRequest(reading: &reader, version: request.version)
-        let client = client(request)
+        let client = CoordinatorClient(request)
         broker.askAll { broker, answer in
             broker.shard.coordinator.listGroups(body, client, answer: answer)
         } then: { answers in
@@ -273,16 +273,19 @@ enum ConsumerGroupHandlers {
         _ handle: @escaping Handle<Body, Response>,
         then: @escaping (Response) -> Void
     ) {
-        let client = client(request)
+        let client = CoordinatorClient(request)
         broker.ask(broker.shard(coordinating: group)) { broker, answer in
             handle(broker.shard.coordinator, body, client, answer)
         } then: {
             then($0)
         }
     }
+}
 
-    private static func client(_ request: KafkaRequest) -> CoordinatorClient {
-        CoordinatorClient(
+extension CoordinatorClient {
+    /// Who has sent a request.
+    init(_ request: KafkaRequest) {
+        self.init(
             apiVersion: request.version,
             clientID: request.clientID,
             clientHost: "/\(request.connection.peer)"

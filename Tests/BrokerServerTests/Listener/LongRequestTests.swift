@@ -21,7 +21,7 @@ import Testing
         case short
     }
 
-    private static func answered<Response: KafkaMessage>(
+    static func answered<Response: KafkaMessage>(
         _ api: ApiKey,
         _ request: some KafkaMessage,
         _ count: @escaping @Sendable (Response) -> Int
@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    private static func refused(
+    static func refused(
         _ api: ApiKey,
         _ request: some KafkaMessage,
         _ words: String
@@ -49,6 +49,9 @@ import Testing
             ofOffsets(api)
         case .offsetForLeaderEpoch, .describeProducers, .describeTopicPartitions: ofLogs(api)
         case .joinGroup, .syncGroup, .leaveGroup, .describeGroups, .listGroups: ofGroups(api)
+        case .consumerGroupHeartbeat, .consumerGroupDescribe, .shareGroupHeartbeat,
+            .shareGroupDescribe:
+            ofModernGroups(api)
         case .findCoordinator, .deleteGroups, .offsetDelete: ofCoordinators(api)
         case .metadata, .createTopics, .deleteTopics, .describeConfigs, .describeQuorum:
             ofTopics(api)

@@ -15,6 +15,9 @@ enum AccessSamples {
         case .joinGroup, .heartbeat, .leaveGroup, .syncGroup, .describeGroups, .listGroups,
             .deleteGroups, .findCoordinator:
             ofGroups(api, name)
+        case .consumerGroupHeartbeat, .consumerGroupDescribe, .shareGroupHeartbeat,
+            .shareGroupDescribe:
+            ofModernGroups(api, name)
         case .offsetCommit, .offsetFetch, .offsetDelete: ofOffsets(api, name)
         case .metadata, .describeTopicPartitions, .createTopics, .deleteTopics, .createPartitions,
             .scrubTopic:
@@ -140,6 +143,21 @@ enum AccessSamples {
                 $0.topics = [topic]
                 $0.timeoutMs = 1_000
             }
+        }
+    }
+
+    private static func ofModernGroups(_ api: ApiKey, _ name: String) -> any KafkaMessage {
+        switch api {
+        case .consumerGroupHeartbeat:
+            with(ConsumerGroupHeartbeatRequest()) {
+                ($0.groupId, $0.subscribedTopicNames) = (name, [name])
+            }
+        case .shareGroupHeartbeat:
+            with(ShareGroupHeartbeatRequest()) {
+                ($0.groupId, $0.subscribedTopicNames) = (name, [name])
+            }
+        case .consumerGroupDescribe: with(ConsumerGroupDescribeRequest()) { $0.groupIds = [name] }
+        default: with(ShareGroupDescribeRequest()) { $0.groupIds = [name] }
         }
     }
 

@@ -1,0 +1,328 @@
+import DequeModule
+import Metadata
+import Model
+import NIOCore
+import Patterns
+import Telemetry
+
+/// What consumer groups and share groups need of the broker beside their log.
+struct ModernGroupSurroundings {
+    /// The topics as they are now.
+    var topics: () -> any TopicCatalog = { ClusterMetadata() }
+    /// The times of a group, as its settings say.
+    var timing: (String, ModernGroupKind) -> GroupTiming = { _, _ in GroupTiming() }
+    /// What computes the targets of large groups; without it all are computed here.
+    var assigning: BackgroundWork?
+    /// What compares patterns with topics; without it that is done here.
+    var matching: BackgroundWork?
+}
+
+/// A `ModernGroup` that is coordinated here, and what is under way for it.
+final class LiveModernGroup {
+    var group: ModernGroup
+    /// Whether one of its patterns is being compared with the topics.
+    var isMatching = false
+    /// Whether its state in the partitions is being deleted: nobody may join meanwhile.
+    var isBeingDeleted = false
+
+    init(_ group: ModernGroup) { self.group = group }
+}
+
+/// The changes of one group that are on their way into the log, and the answers that wait for them.
+final class GroupWrites {
+    fileprivate var begun = 0
+    fileprivate var ended = 0
+    /// Each waits until so many writes have ended; they end in their order.
+    fileprivate var waiting: Deque<(count: Int, completion: (KafkaError?) -> Void)> = []
+    /// Why one has failed: then the live group is ahead of the log, and has to be made anew.
+    fileprivate var failure: KafkaError?
+}
+
+// MARK: Heartbeats
+
+extension OffsetsPartition {
+    /// Takes a ConsumerGroupHeartbeat or a ShareGroupHeartbeat.
+    func heartbeat(
+        _ id: String,
+        _ kind: ModernGroupKind,
+        _ beat: MemberHeartbeat,
+        completion: @escaping (Result<MemberAnswer, GroupRefusal>) -> Void
+    ) {
+        if let error = unavailable(for: id) { return completion(.failure(GroupRefusal(error))) }
+        let context = context(of: id, kind)
+        let result: Result<MemberAnswer, GroupRefusal>
+        var replaced: [OffsetsRecord] = []
+        do throws(GroupRefusal) {
+            let live = try group(id, kind, for: beat, context)
+            guard live.group.kind == kind else { throw Self.otherKind(id, kind) }
+            try live.group.admit(beat, context)
+            if modern.updateValue(live, forKey: id) == nil, groups[id] != nil {
+                dropClassic(id, .rebalanceInProgress)
+                replaced = [.group(id, nil)]
+            }
+            advance(live, context)
+            result = .success(live.group.answer(beat, context))
+        } catch {
+            result = .failure(error)
+        }
+        settle(id, after: replaced, context) { error in
+            completion(error.map { .failure(GroupRefusal($0)) } ?? result)
+        }
+    }
+
+    /// The group that a heartbeat is for; a first member gets a new one, or the classic one converted.
+    private func group(
+        _ id: String,
+        _ kind: ModernGroupKind,
+        for beat: MemberHeartbeat,
+        _ context: GroupContext
+    ) throws(GroupRefusal) -> LiveModernGroup {
+        if let live = modern[id] { return live }
+        if kind == .share, hasOffsetsOrClassicGroup(id) { throw Self.otherKind(id, kind) }
+        guard beat.epoch == MemberHeartbeat.joining else { throw GroupRefusal(.unknownMemberID) }
+        if let classic = groups[id] {
+            // Only between rebalances is it known who reads what; the client asks again.
+            guard [.empty, .stable].contains(classic.state), classic.storing.isEmpty else {
+                throw GroupRefusal(.coordinatorLoadInProgress, "The classic group is rebalancing.")
+            }
+            if classic.state == .stable {
+                return LiveModernGroup(try ModernGroup(upgrading: classic, context))
+            }
+        } else if groups.count + modern.count >= settings.groupsMax {
+            throw GroupRefusal(.groupMaxSizeReached, "The coordinator has too many groups.")
+        }
+        return LiveModernGroup(ModernGroup(id: id, kind: kind, settings: settings))
+    }
+
+    /// Whether a name is used by anything but a `ModernGroup`.
+    func hasOffsetsOrClassicGroup(_ id: String) -> Bool {
+        if groups[id] != nil || committing[id] != nil { return true }
+        return store.groups[id].map { $0.offsetCount > 0 || !$0.pending.isEmpty } ?? false
+    }
+
+    private static func otherKind(_ id: String, _ kind: ModernGroupKind) -> GroupRefusal {
+        GroupRefusal(.groupIDNotFound, "Group \(id) is not a \(kind.rawValue) group.")
+    }
+
+    /// Why a group cannot be changed or asked at present; clients try again after all of these.
+    func unavailable(for id: String) -> KafkaError? {
+        if let error = unavailable ?? modernWrites[id]?.failure { return error }
+        if modern[id]?.isBeingDeleted == true { return .coordinatorLoadInProgress }
+        let waiting = modernWrites[id]?.waiting.count ?? 0
+        return waiting < settings.parkedRequestsMax ? nil : .coordinatorNotAvailable
+    }
+
+    func context(of id: String, _ kind: ModernGroupKind) -> GroupContext {
+        GroupContext(
+            now: clock(),
+            timing: surroundings.timing(id, kind),
+            topics: surroundings.topics()
+        )
+    }
+}
+
+// MARK: Classic members
+
+extension OffsetsPartition {
+    /// Takes a JoinGroup for a group that is not classic.
+    func join(
+        _ live: LiveModernGroup,
+        _ request: JoinRequest,
+        completion: @escaping (JoinAnswer) -> Void
+    ) {
+        let id = live.group.id
+        let context = context(of: id, live.group.kind)
+        let answer: JoinAnswer
+        do throws(KafkaError) {
+            let memberID = try live.group.admit(request, context)
+            advance(live, context)
+            answer = live.group.answerJoin(memberID, context)
+        } catch {
+            let memberID = error == .memberIDRequired ? request.freshMemberID : request.memberID
+            answer = JoinAnswer(error: error, memberID: memberID)
+        }
+        settle(id, context) { error in
+            completion(error.map { JoinAnswer(error: $0, memberID: request.memberID) } ?? answer)
+        }
+    }
+
+    /// Takes a SyncGroup for a group that is not classic.
+    func sync(
+        _ live: LiveModernGroup,
+        _ request: SyncRequest,
+        completion: @escaping (SyncAnswer) -> Void
+    ) {
+        let context = context(of: live.group.id, live.group.kind)
+        let answer = live.group.sync(request, context)
+        settle(live.group.id, context) { completion($0.map { SyncAnswer(error: $0) } ?? answer) }
+    }
+
+    /// Has a group take a request whose answer need not wait for the log.
+    func change<Answer>(
+        _ live: LiveModernGroup,
+        _ body: (inout ModernGroup, GroupContext) -> Answer
+    ) -> Answer {
+        let context = context(of: live.group.id, live.group.kind)
+        let answer = body(&live.group, context)
+        advance(live, context)
+        settle(live.group.id, context) { _ in }
+        return answer
+    }
+
+    /// Makes an empty consumer group a classic one, which a classic member wants to join.
+    func makeClassic(_ live: LiveModernGroup) {
+        let image = StoredClassicGroup(
+            protocolType: ModernGroup.consumerProtocolType,
+            generation: live.group.epoch,
+            stateTimestamp: live.group.stamp.timestamp,
+            members: []
+        )
+        replace(
+            live,
+            with: ClassicGroup(id: live.group.id, image: image, settings: settings, now: clock())
+        )
+    }
+
+    private func replace(_ live: LiveModernGroup, with classic: ClassicGroup) {
+        adopt(classic)
+        dissolve(live, with: [.group(classic.id, classic.image)]) { _ in }
+    }
+}
+
+// MARK: Time, targets and patterns
+
+extension OffsetsPartition {
+    /// Lets time pass for every group that has something due.
+    func tickModernGroups(_ now: CoordinatorTime) {
+        guard modernWakeAt <= now.uptime else { return }
+        modernWakeAt = .distantFuture
+        for live in modern.values {
+            if live.group.wakeAt <= now.uptime { change(live) { $0.expire($1.now) } }
+            modernWakeAt = min(modernWakeAt, live.group.wakeAt)
+        }
+    }
+
+    /// Compares patterns and computes targets, as far as that is due.
+    private func advance(_ live: LiveModernGroup, _ context: GroupContext) {
+        if !live.isMatching, let pattern = live.group.patternToMatch(context) {
+            match(pattern, of: live, context)
+        }
+        guard let task = live.group.beginAssignment(context) else { return }
+        let thread = task.size > settings.assignmentSizeMax ? surroundings.assigning : nil
+        let compute: @Sendable () -> AssignmentTask.Outcome = { task.run() }
+        work(for: live, on: thread, context, compute) { [metrics] group, outcome, context in
+            let before = group.stamp.epoch
+            group.finishAssignment(outcome, context)
+            if group.stamp.epoch != before { metrics.rebalances.add() }
+        }
+    }
+
+    private func match(_ pattern: String, of live: LiveModernGroup, _ context: GroupContext) {
+        live.isMatching = true
+        let (topics, version) = (context.topics, context.topics.version)
+        let time = Duration.nanoseconds(settings.patternTimeMax.nanoseconds)
+        let compare: @Sendable () -> Result<[String], PatternError> = {
+            do throws(PatternError) {
+                let names = topics.matchableNames
+                return .success(try NamePattern(pattern).matches(among: names, within: time))
+            } catch {
+                return .failure(error)
+            }
+        }
+        work(for: live, on: surroundings.matching, context, compare) { group, result, context in
+            live.isMatching = false
+            group.finishMatching(pattern, result, in: version, context.now)
+        }
+    }
+
+    /// Makes something on a thread, or here without one, and has the group take it.
+    private func work<Value: Sendable>(
+        for live: LiveModernGroup,
+        on thread: BackgroundWork?,
+        _ context: GroupContext,
+        _ make: @escaping @Sendable () -> Value,
+        then take: @escaping (inout ModernGroup, Value, GroupContext) -> Void
+    ) {
+        guard let thread else { return take(&live.group, make(), context) }
+        thread.make(make) { [weak self] value in
+            guard let self, self.modern[live.group.id] === live else { return }
+            self.change(live) { take(&$0, value, $1) }
+        }
+    }
+}
+
+// MARK: The log
+
+extension OffsetsPartition {
+    /// Makes a live group of what is stored under a name, if that is no classic group.
+    func loadModern(_ id: String) {
+        guard let image = store.groups[id]?.modern else { return }
+        let group = ModernGroup(
+            id: id,
+            image: image,
+            settings: settings,
+            context(of: id, image.kind)
+        )
+        modern[id] = LiveModernGroup(group)
+        modernWakeAt = min(modernWakeAt, group.wakeAt)
+    }
+
+    /// Writes what has changed in a group; `completion` is called when the log has all of it.
+    func settle(
+        _ id: String,
+        after first: [OffsetsRecord] = [],
+        _ context: GroupContext,
+        completion: @escaping (KafkaError?) -> Void
+    ) {
+        guard let live = modern[id] else { return writeChange([], of: id, completion: completion) }
+        modernWakeAt = min(modernWakeAt, live.group.wakeAt)
+        let kind = live.group.kind
+        let records = first + live.group.takeRecords().map { .modern(id, kind, $0) }
+        let classic = live.group.downgraded(context)
+        writeChange(records, of: id, completion: completion)
+        if let classic, modern[id] === live { replace(live, with: classic) }
+    }
+
+    /// Ends a group, and writes its tombstones together with other records.
+    func dissolve(
+        _ live: LiveModernGroup,
+        with others: [OffsetsRecord],
+        completion: @escaping (KafkaError?) -> Void
+    ) {
+        let (id, kind) = (live.group.id, live.group.kind)
+        modern[id] = nil
+        let tombstones = live.group.tombstones.map { OffsetsRecord.modern(id, kind, $0) }
+        writeChange(tombstones + others, of: id, completion: completion)
+    }
+
+    /// Writes one change as one batch, so that the log has all of it or nothing.
+    ///
+    /// `completion` waits for earlier changes, too: an answer may tell of them.
+    private func writeChange(
+        _ records: [OffsetsRecord],
+        of id: String,
+        completion: @escaping (KafkaError?) -> Void
+    ) {
+        guard !records.isEmpty || modernWrites[id] != nil else { return completion(nil) }
+        let writes = modernWrites[id] ?? GroupWrites()
+        if let failure = writes.failure { return completion(failure) }
+        modernWrites[id] = writes
+        if !records.isEmpty { writes.begun += 1 }
+        writes.waiting.append((writes.begun, completion))
+        guard !records.isEmpty else { return }
+        write(records, isOneBatch: true) { [weak self] error in
+            writes.ended += 1
+            writes.failure = writes.failure ?? error
+            if writes.ended == writes.begun, let self, self.modernWrites[id] === writes {
+                self.modernWrites[id] = nil
+                if writes.failure != nil { self.reload(id) }
+            }
+            while let next = writes.waiting.first,
+                next.count <= writes.ended || writes.failure != nil
+            {
+                writes.waiting.removeFirst()
+                next.completion(writes.failure)
+            }
+        }
+    }
+}
