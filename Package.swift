@@ -56,7 +56,8 @@ func tool(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
 /// A verb of `martlet`: its folder is `Tools/martlet-NAME`, and its code is a library for two
 /// executables, `martlet-NAME` and `verbs`.
 func verb(_ name: String, _ dependencies: [Target.Dependency]) -> [Target] {
-    let library = name.prefix(1).uppercased() + name.dropFirst() + "Verb"
+    let words = name.split(separator: "-").map { $0.prefix(1).uppercased() + $0.dropFirst() }
+    let library = words.joined() + "Verb"
     return [
         .target(
             name: library,
@@ -266,7 +267,8 @@ let tools: [Target] = [
         "verbs",
         [
             "ToolSupport", "AclVerb", "AuditVerb", "BackupVerb", "BenchVerb", "CertVerb",
-            "ClusterVerb", "ConsumeVerb", "GroupVerb", "LogVerb", "MetricsVerb", "MirrorVerb",
+            "ClusterVerb", "ConsumeVerb", "DeadLettersVerb", "GroupVerb", "LogVerb", "MetricsVerb",
+            "MirrorVerb",
             "ProduceVerb", "RestoreVerb", "TopicVerb", "TxnVerb", "UserVerb", "WhyVerb",
         ]
     ),
@@ -279,6 +281,7 @@ let verbs: [Target] = [
     verb("user", ["KafkaClient", "Model"]),
     verb("topic", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
     verb("group", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
+    verb("dead-letters", ["KafkaClient", "Model", "RecordBatch"]),
     verb("txn", ["KafkaClient", "Model"]),
     verb(
         "cluster",

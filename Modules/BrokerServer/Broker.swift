@@ -62,6 +62,8 @@ public final class Broker {
     private(set) lazy var transactions = TransactionCoordinator(self)
     /// What writes the broker's own records, such as dead letters, to any topic.
     private(set) lazy var recordWriter = RecordWriter(self)
+    /// What asks partitions how far share groups have come.
+    private(set) lazy var shareOffsets = ShareOffsets(self)
     let metrics: BrokerMetrics
     let logger: Logger
     /// The cluster, once this broker has registered or if its directory says so.
@@ -157,6 +159,7 @@ public final class Broker {
         )
         serveTransactions()
         shard.recordWriter = recordWriter
+        serveShares()
     }
 
     private func serveTransactions() {

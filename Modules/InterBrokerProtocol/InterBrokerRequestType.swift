@@ -66,6 +66,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
     case verifyTransactions = 1031
     /// Append a broker's own records to a partition that another broker leads.
     case writeRecords = 1032
+    /// Ask partitions how far share groups have come, or have them change that.
+    case shareOffsets = 1050
 
     /// The name in log lines and metrics.
     public var name: String {
@@ -92,6 +94,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
         case .describeControllers: "DescribeControllers"
         case .controlledShutdown: "ControlledShutdown"
         case .updateFeatures: "UpdateFeatures"
+        case .shareOffsets: "ShareOffsets"
         case .recoverReplica: "RecoverReplica"
         case .recoverPartition: "RecoverPartition"
         case .releaseBroker: "ReleaseBroker"
@@ -113,7 +116,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
         switch self {
         case .brokerHeartbeat, .reportLeaders, .metadataChanged, .createTopics, .deleteTopics,
             .createPartitions, .alterConfigs, .reassignPartitions, .alterClientQuotas,
-            .alterAccessRules, .alterUsers, .writeTransactionMarkers, .verifyTransactions,
+            .alterAccessRules, .alterUsers, .shareOffsets, .writeTransactionMarkers,
+            .verifyTransactions,
             .writeRecords:
             InterBrokerLimits.frameBytesMax
         case .controllerDiscover, .controllerVerify, .getTopicMetadata, .startPartitionRaftGroup,
@@ -171,7 +175,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
             .alterAccessRules, .alterUsers, .describeChanges:
             sender == .broker && receiver == .controller
         case .raftStream: sender == receiver
-        case .writeTransactionMarkers, .verifyTransactions, .writeRecords:
+        case .shareOffsets, .writeTransactionMarkers, .verifyTransactions, .writeRecords:
             sender == .broker && receiver == .broker
         }
     }

@@ -75,6 +75,9 @@ public struct DeadLetter: Equatable, Sendable {
     /// The timestamp that the message had; Unix milliseconds.
     public var timestamp: Int64
 
+    /// The end of the reason of a letter that has no copy of its message.
+    public static let withoutContent = ", and is not copied"
+
     /// Describes a dead letter.
     public init(
         reason: String,

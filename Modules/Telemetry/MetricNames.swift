@@ -487,7 +487,7 @@ extension MetricName {
         producedBytes, producedRecords, fetchedBytes, fetchesWaiting, produceDuplicates, partitions,
         logBytes, partitionEndOffset, groupCommittedOffset, partitionTransactionHanging,
         partitionsUnderReplicated, partitionsWithoutLeader, partitionsReassigning, consumerGroups,
-        groupRebalances,
+        groupRebalances, shareRecords,
         offsetCommits, transactions, logins,
         metadataVersion, controllerLeader, brokers, topics, reconcilerPending, metadataPushes,
         httpRequests,

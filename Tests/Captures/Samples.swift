@@ -192,5 +192,8 @@ package enum Samples {
             )
         ]),
         WriteRecordsRequest(group: 1001, batch: [1, 2, 3]),
+        ShareOffsetsRequest(questions: [
+            ShareOffsetQuestion(group: 1001, shareGroup: "g", action: .alter, offset: 7)
+        ]),
     ]
 }

@@ -41,6 +41,21 @@ struct OtherClientsTests {
         #expect(!result.output.contains(" WARN ") && !result.output.contains(" ERROR "))
     }
 
+    @Test func `the official Java client reads as a share group`() async throws {
+        let cluster = try #require(ClusterInUse.current)
+        let result = try await runCommand(
+            "java",
+            [
+                "-Dorg.apache.logging.log4j.level=WARN", "-cp",
+                "\(Self.folder)/../../.build/clients/java/*",
+                "\(Self.folder)/java/ShareJavaClient.java", cluster.bootstrap, "java-shares",
+            ],
+            in: cluster.directory
+        )
+        #expect(result.isSuccess, "\(result.report)")
+        #expect(!result.output.contains(" ERROR "))
+    }
+
     @Test func `Go's sarama writes, and reads as a group`() async throws {
         let cluster = try #require(ClusterInUse.current)
         let settings = ["GO111MODULE=off", "GOPATH=/usr/share/gocode"]

@@ -5,6 +5,7 @@ import BenchVerb
 import CertVerb
 import ClusterVerb
 import ConsumeVerb
+import DeadLettersVerb
 import Glibc
 import GroupVerb
 import LogVerb
@@ -25,7 +26,8 @@ import WhyVerb
 @main
 enum Main {
     static let verbs = [
-        aclVerb, auditVerb, backupVerb, benchVerb, certVerb, clusterVerb, consumeVerb, groupVerb,
+        aclVerb, auditVerb, backupVerb, benchVerb, certVerb, clusterVerb, consumeVerb,
+        deadLettersVerb, groupVerb,
         logVerb, metricsVerb, mirrorVerb, produceVerb, restoreVerb, topicVerb, txnVerb, userVerb,
         whyVerb,
     ]

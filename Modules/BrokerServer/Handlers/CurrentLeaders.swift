@@ -25,29 +25,34 @@ struct CurrentLeaders {
     init(of items: [FetchItem], _ broker: Broker, _ reachable: BrokersAtListener) {
         for item in items
         where item.error == .notLeaderOrFollower || item.error == .fencedLeaderEpoch {
-            add(item, broker, reachable)
+            // A client whose only fault is an old leader epoch may be sent back to this broker.
+            let mayBeHere = item.error == .fencedLeaderEpoch
+            add(item.topic.name, item.partitionID, mayBeHere: mayBeHere, broker, reachable)
         }
     }
 
-    private mutating func add(
-        _ item: FetchItem,
+    /// Finds that of one more partition; nil if none is known.
+    @discardableResult
+    mutating func add(
+        _ topic: String,
+        _ partition: Int32,
+        mayBeHere: Bool = false,
         _ broker: Broker,
         _ reachable: BrokersAtListener
-    ) {
-        let place = Place(topic: item.topic.name, partition: item.partitionID)
-        // A client whose only fault is an old leader epoch may be sent back to this broker.
-        let mayBeHere = item.error == .fencedLeaderEpoch
+    ) -> Leader? {
+        let place = Place(topic: topic, partition: partition)
         guard let group = broker.metadata.partition(place.topic, place.partition)?.group,
             let (node, term) = broker.leaders.leader(of: group),
             mayBeHere || node.broker != broker.options.brokerID,
             let address = reachable.address(of: node.broker),
             let info = broker.metadata.cluster.broker(node.broker)
-        else { return }
+        else { return nil }
         places[place] = Leader(
             broker: node.broker,
             epoch: term.leaderEpoch
         )
         if !brokers.contains(where: { $0.info.id == info.id }) { brokers.append((info, address)) }
+        return places[place]
     }
 
     /// The leader of a partition, if it was found.

@@ -54,7 +54,12 @@ final class FetchSession {
     private init(_ request: KafkaRequest, _ broker: Broker) {
         usesTopicIDs = request.version >= 13
         counts = broker.shard.shared.limits
-        totalMax = broker.options.limits.memoryMax / 8 / Self.partitionBytes
+        totalMax = Self.partitionsMax(of: broker)
+    }
+
+    /// The most partitions of all sessions of a broker together.
+    static func partitionsMax(of broker: Broker) -> Int {
+        broker.options.limits.memoryMax / 8 / partitionBytes
     }
 
     deinit { counts.sessionPartitions.wrappingSubtract(entries.count, ordering: .relaxed) }

@@ -148,7 +148,8 @@ enum ListOffsetsHandler {
         }
     }
 
-    private static func findByTime(
+    /// Finds the first record at or after a time; its offset is -1 if there is none.
+    static func findByTime(
         _ timestamp: Int64,
         _ partition: Partition,
         _ answer: @escaping (Finding) -> Void

@@ -89,6 +89,7 @@ final class ClientConnections {
     /// Forgets a connection that is closed.
     func closed(_ connection: KafkaConnection) {
         guard connections.removeValue(forKey: ObjectIdentifier(connection)) != nil else { return }
+        connection.broker.shard.shares.sessions[ObjectIdentifier(connection)] = nil
         limits.connections.withLock { $0.leave(connection.peer) }
     }
 

@@ -61,7 +61,7 @@ extension KafkaConnection {
         var wait = min(countTime(share, at: now), Self.timeWaitMax)
         switch request.api {
         case .produce: wait = max(wait, share.produce?.use(request.memory, at: now) ?? .zero)
-        case .fetch:
+        case .fetch, .shareFetch:
             wait = max(wait, share.fetch?.use(answer?.heldBytes ?? 0, at: now) ?? .zero)
         case .createTopics, .createPartitions, .deleteTopics:
             guard !request.knowsMutationQuota else { break }

@@ -440,7 +440,7 @@ extension KafkaConnection {
     /// A new client asks for metadata first, and must get them while others catch up.
     var mayBeFavored: Bool {
         guard let next, !takesAnswers else { return true }
-        return next.getInteger(at: next.readerIndex) != ApiKey.fetch.rawValue
+        return !KafkaRequests.fetchesRecords(next.getInteger(at: next.readerIndex))
     }
 
     /// Counts memory that an answer is about to take, or gives it back.

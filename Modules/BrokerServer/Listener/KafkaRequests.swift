@@ -81,7 +81,7 @@ final class KafkaRequestEntry: Sendable {
 /// What the client listener answers: this list is complete, nothing registers itself elsewhere.
 enum KafkaRequests {
     /// Every API, in the order of its key.
-    static let all = (rows + modernGroups).sorted { $0.api.rawValue < $1.api.rawValue }
+    static let all = (rows + modernGroups + shareRows).sorted { $0.api.rawValue < $1.api.rawValue }
 
     /// Those that have no file of their own.
     private static let rows: [KafkaRequestEntry] = [

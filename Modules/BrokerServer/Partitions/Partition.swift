@@ -73,6 +73,10 @@ public final class Partition {
     private(set) var replica: Replica?
 
     var producers: ProducerState
+    /// What share groups have done with the records, as far as that is committed.
+    var shares = ShareTable()
+    /// What decides for them while this replica leads; nil until there are any.
+    var shareLeader: ShareLeader?
     /// Batches that wait until their transactions are confirmed.
     var confirmations = TransactionConfirmations()
     /// Where the log begins, and what its segments hold.
@@ -133,6 +137,7 @@ public final class Partition {
         precondition(replica.id == identity.group, "group \(replica.id) for \(identity.group)")
         self.replica = replica
         highWatermark = max(highWatermark, replica.highWatermark)
+        followLeadershipWithShares(isNewTerm: false)
     }
 
     /// Lets go of the replica: its group is stopped.
@@ -144,6 +149,7 @@ public final class Partition {
         transactionalIDs = nil
         failDuplicates()
         failConfirmations()
+        followLeadershipWithShares(isNewTerm: true)
         mustWakeFetches = true
         observer?.partitionMoved(self)
     }
@@ -245,6 +251,7 @@ extension Partition: StateMachine {
         )
         groups?.replay(payload.copyBytes(), baseOffset: row.baseOffset)
         transactionalIDs?.replay(payload.copyBytes())
+        shareLeader?.offer()
         if !waitingFetches.isEmpty { observer?.partitionMoved(self) }
     }
 
@@ -270,6 +277,7 @@ extension Partition: StateMachine {
         if let command = LogCommand(row, bytes) {
             if case .endSegment = command { openNoticed = nil }
             history.apply(command, at: row.baseOffset)
+            applyToShares(command)
             return producers.trim(before: history.start)
         }
         guard row.type != .normal, let version = ConfChange.acceptedTarget(in: bytes) else {
@@ -305,6 +313,7 @@ extension Partition: StateMachine {
         if new.isConfirmed, !old.isConfirmed { mustWakeFetches = true }
         groups?.leadershipChanged(new)
         transactionalIDs?.leadershipChanged(new)
+        followLeadershipWithShares(isNewTerm: new.term != old.term)
         if mustWakeFetches { observer?.partitionMoved(self) }
         observer?.leadershipChanged(of: self)
     }
@@ -328,6 +337,7 @@ extension Partition: StateMachine {
         )
         if let groups { state.groups = groups.captureRecords() }
         if let transactionalIDs { state.groups = transactionalIDs.captureRecords() }
+        if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
         let captured = state
         return { captured.encoded() }
     }
@@ -358,6 +368,10 @@ extension Partition: StateMachine {
     /// Goes on from a saved state.
     public func restore(_ snapshot: [UInt8], index: LogIndex) -> Bool {
         guard let state = PartitionState(snapshot, producersMax: producersMax) else { return false }
+        guard let shares = state.sections[.shares].map({ ShareTable($0()) }) ?? ShareTable() else {
+            return false
+        }
+        self.shares = shares
         highWatermark = state.highWatermark
         acceptedTarget = state.acceptedTarget
         history = state.history

@@ -21,6 +21,7 @@ public func requestConfigs(
             StopPartitionRaftGroupHandler(broker: broker)
         ),
         RequestConfig(.metadataChanged, .interBroker, MetadataChangedHandler(broker: broker)),
+        RequestConfig(.shareOffsets, .interBroker, ShareOffsetsHandler(broker: broker)),
         RequestConfig(.recoverReplica, .interBroker, RecoverReplicaHandler(broker: broker)),
         RequestConfig(
             .writeTransactionMarkers,

@@ -45,6 +45,8 @@ final class Shard {
     var transactionVerifier: (any TransactionVerifier)?
     /// Writes the broker's own records to any topic; the broker sets it.
     var recordWriter: RecordWriter?
+    /// What is kept for share groups.
+    private(set) lazy var shares = ShareService(self)
     /// What takes partitions to other brokers.
     private(set) lazy var reassigner = Reassigner(self)
     /// What keeps the logs from growing for ever.
@@ -117,6 +119,7 @@ final class Shard {
         coordinator.tick()
         transactions?.tick()
         reassigner.tick()
+        shares.tick()
         announceNews(ticks)
         guard ticks % 10 == 0 else { return }
         upkeep.tendLogs()

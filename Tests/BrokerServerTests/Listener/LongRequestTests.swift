@@ -57,6 +57,12 @@ import Testing
             ofTopics(api)
         case .alterConfigs, .incrementalAlterConfigs: ofConfigs(api)
         case .createAcls, .deleteAcls: ofRules(api)
+        case .shareFetch, .shareAcknowledge:
+            refused(
+                api,
+                ShareRequests.sample(api, "g", partitions: Array(0..<Int32(count))),
+                "exceeds its limit"
+            )
         case .createPartitions:
             answered(
                 api,

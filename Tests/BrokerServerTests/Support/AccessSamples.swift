@@ -27,6 +27,9 @@ enum AccessSamples {
         case .addPartitionsToTxn, .addOffsetsToTxn, .endTxn, .writeTxnMarkers, .txnOffsetCommit,
             .describeTransactions, .listTransactions:
             ofTransactions(api, name)
+        case .shareFetch, .shareAcknowledge, .describeShareGroupOffsets, .alterShareGroupOffsets,
+            .deleteShareGroupOffsets:
+            ShareRequests.sample(api, name)
         case .apiVersions: ApiVersionsRequest()
         case .saslHandshake: SaslHandshakeRequest()
         case .saslAuthenticate: SaslAuthenticateRequest()

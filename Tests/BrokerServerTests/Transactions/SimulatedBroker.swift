@@ -16,9 +16,17 @@ import Telemetry
 ///
 /// - Thread: the simulation's only one.
 final class SimulatedBroker {
-    /// A client's connection for one request.
+    /// A client's connection for one request after the other.
+    final class Line {
+        fileprivate var channel: EmbeddedChannel?
+        /// The process that it leads to.
+        fileprivate var life = 0
+    }
+
+    /// A client's connection while it waits for an answer.
     private final class Connection {
         let channel: EmbeddedChannel
+        var staysOpen = false
         let answered: (ByteBuffer) -> Void
         var splitter = KafkaFrameSplitter()
 
@@ -165,18 +173,35 @@ final class SimulatedBroker {
         reader.runOne()
     }
 
-    /// Takes a client's request on a connection of its own.
+    /// Takes a client's request on its line, or else on a connection of its own.
     ///
     /// - Parameter answered: never called if the process ends before.
-    func receive(_ request: ByteBuffer, answered: @escaping (ByteBuffer) -> Void) {
+    func receive(
+        _ request: ByteBuffer,
+        on line: Line? = nil,
+        answered: @escaping (ByteBuffer) -> Void
+    ) {
         guard let broker else { return }
-        let channel = EmbeddedChannel(loop: loop)
-        guard (try? broker.clients.accept(channel, for: broker)) != nil else {
+        let open = line?.life == life ? line?.channel : nil
+        let channel = open ?? EmbeddedChannel(loop: loop)
+        guard open != nil || (try? broker.clients.accept(channel, for: broker)) != nil else {
             return channel.close(promise: nil)
         }
-        connections.append(Connection(channel, answered))
+        line?.channel = channel
+        line?.life = life
+        let connection = Connection(channel, answered)
+        connection.staysOpen = line != nil
+        connections.append(connection)
         channel.pipeline.syncOperations.fireChannelRead(NIOAny(request))
         channel.pipeline.syncOperations.fireChannelReadComplete()
+    }
+
+    /// Closes a client's connection.
+    func hangUp(_ line: Line) {
+        guard broker != nil, line.life == life, let channel = line.channel else { return }
+        line.channel = nil
+        connections.removeAll { $0.channel === channel }
+        channel.close(promise: nil)
     }
 
     private func collectAnswers() {
@@ -187,7 +212,7 @@ final class SimulatedBroker {
             }
             if let frame = try? connection.splitter.next() {
                 connection.answered(frame)
-                connection.channel.close(promise: nil)
+                if !connection.staysOpen { connection.channel.close(promise: nil) }
             } else {
                 waiting.append(connection)
             }

@@ -60,7 +60,7 @@ final class SimulatedControllers: ControllerAccess {
     }
 
     /// Creates a topic with a copy of each partition on every broker, and starts the copies.
-    func create(_ name: TopicName, partitions: Int) throws {
+    func create(_ name: TopicName, partitions: Int, configs: TopicConfigs = .defaults) throws {
         let brokers = brokers()
         let ids = brokers.map(\.options.brokerID)
         // Each partition prefers another leader.
@@ -69,7 +69,14 @@ final class SimulatedControllers: ControllerAccess {
         }
         let topicID = TopicID(makeID())
         try commit(
-            .createTopic(TopicCreation(name: name, topicID: topicID, assignments: assignments))
+            .createTopic(
+                TopicCreation(
+                    name: name,
+                    topicID: topicID,
+                    assignments: assignments,
+                    configs: configs
+                )
+            )
         )
         for info in cluster.topic(topicID)?.partitions ?? [] {
             let members = info.replicas.map { ("\($0.node)", "127.0.0.1:\(9192 + $0.node.owner)") }

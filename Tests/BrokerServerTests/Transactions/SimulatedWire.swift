@@ -7,9 +7,9 @@ import RaftHost
 
 @testable import BrokerServer
 
-/// One process's way to the other brokers: Raft messages, and the calls of transactions.
+/// One process's way to the other brokers: Raft messages, and calls.
 final class SimulatedWire: RaftSender, BrokerAccess {
-    private unowned let simulation: TransactionSimulation
+    private unowned let simulation: SimulatedCluster
     private unowned let host: SimulatedBroker
     /// Which process of its machine it serves.
     private let life: Int
@@ -17,7 +17,7 @@ final class SimulatedWire: RaftSender, BrokerAccess {
     /// So long a call waits for its answer; microseconds.
     private static let patience: UInt64 = 3_000_000
 
-    init(_ simulation: TransactionSimulation, _ host: SimulatedBroker, life: Int) {
+    init(_ simulation: SimulatedCluster, _ host: SimulatedBroker, life: Int) {
         (self.simulation, self.host, self.life) = (simulation, host, life)
     }
 
@@ -58,7 +58,7 @@ final class SimulatedWire: RaftSender, BrokerAccess {
 
     func flush() {}
 
-    // MARK: Transactions
+    // MARK: Calls
 
     func ask<Request: InterBrokerRequest>(
         _ request: Request,
@@ -90,6 +90,14 @@ final class SimulatedWire: RaftSender, BrokerAccess {
                 }
             case let request as VerifyTransactionsRequest:
                 Self.gather(request.partitions, answer) { broker.verify($0, completion: $1) }
+            case let request as WriteRecordsRequest:
+                let written = { (error: KafkaError) in
+                    simulation.transmit(from: target.id, to: own) { _ in
+                        end(WriteRecordsResponse(errorCode: error.rawValue) as? Request.Response)
+                    }
+                }
+                guard !simulation.losesRecords() else { return written(.none) }
+                broker.append([UInt8](request.batch), to: request.group, completion: written)
             default: preconditionFailure("no broker asks another one for \(Request.type)")
             }
         }

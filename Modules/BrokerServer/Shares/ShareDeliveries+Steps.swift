@@ -1,0 +1,248 @@
+import Metadata
+import Model
+
+/// What a member says of records; the numbers are Kafka's.
+enum ShareVerdict: Int8, Sendable {
+    /// There is no record at the offset.
+    case gap = 0
+    case accept
+    case release
+    case reject
+    /// The member needs more time.
+    case renew
+}
+
+/// A member's word about offsets that follow each other.
+struct ShareAcknowledgement: Equatable, Sendable {
+    var first: Int64
+    var last: Int64
+    var verdict: ShareVerdict
+}
+
+/// What a member wants of a fetch.
+struct ShareWish: Sendable {
+    let group: String
+    /// The member, as a hash of its id.
+    let holder: UInt64
+    var recordsMax: Int64
+    var bytesMax: Int
+    /// Whether `recordsMax` holds within a batch, too; else the last batch is taken whole.
+    let isExact: Bool
+}
+
+/// The offsets of a record batch that was read.
+struct ShareBatch: Equatable, Sendable {
+    let first: Int64
+    let last: Int64
+    /// Whether members get nothing of it: a marker, an aborted batch, or one without records.
+    var isSkipped = false
+}
+
+/// What happens to records, as it is counted.
+enum ShareEvent: String, CaseIterable, Sendable {
+    case delivered, accepted, released, rejected, expired
+    /// Given up, in a topic without dead letters.
+    case dropped
+    case deadLetter = "dead_letter"
+}
+
+/// What a leader has decided; nothing of it has happened yet.
+struct ShareStep: Equatable, Sendable {
+    /// What goes into the log.
+    var changes: [ShareRun] = []
+    /// Locks that end later, which only the leader has to know.
+    var renewals: [ShareRun] = []
+    /// How many records each event has.
+    var counts: [ShareEvent: Int64] = [:]
+
+    fileprivate mutating func add(_ run: ShareRun, as event: ShareEvent? = nil) {
+        changes.join(run)
+        if let event { counts[event, default: 0] += run.count }
+    }
+
+    /// Ends a delivery that came to nothing: the records wait, or are given up.
+    fileprivate mutating func fail(
+        _ run: ShareRun,
+        _ failure: ShareFailure,
+        _ rules: ShareRules,
+        _ now: ShareTime
+    ) {
+        let event: ShareEvent =
+            failure == .rejected ? .rejected : failure == .expired ? .expired : .released
+        guard failure == .rejected || run.deliveries >= rules.deliveriesMax else {
+            // A member that leaves says nothing against the records.
+            let pause =
+                failure == .closed
+                ? 0 : rules.backoff.milliseconds(afterDelivery: Int(run.deliveries))
+            let until = pause > 0 ? now.unix + pause : 0
+            return add(run.with(.waiting(until: until, after: failure)), as: event)
+        }
+        guard rules.deadLetterTopic == nil else { return add(run.with(.dead(failure)), as: event) }
+        add(run.with(.done), as: event)
+        counts[.dropped, default: 0] += run.count
+    }
+}
+
+// The rules of share groups, as functions of what is stored, what is asked and the time.
+extension ShareDeliveries {
+    /// How many more records may be locked, and how many of them may be new ones.
+    ///
+    /// Locks of a former leader do not count: their members may never speak of them again, and the
+    /// partition would stand still until they end.
+    private func room(_ rules: ShareRules) -> (locks: Int64, new: Int64) {
+        var (locked, unfinished): (Int64, Int64) = (0, 0)
+        for run in runs {
+            unfinished += run.count
+            if run.lock?.isInherited == false { locked += run.count }
+        }
+        return (rules.locksMax - locked, ShareRules.unfinishedMax - unfinished)
+    }
+
+    private static func isDue(_ run: ShareRun, _ now: ShareTime) -> Bool {
+        if case .waiting(let until, _) = run.state { until <= now.unix } else { false }
+    }
+
+    /// Where the next record for a member is, and how many may be locked; nil if none may.
+    ///
+    /// - Parameter logEnd: the first offset that members may not see.
+    func next(
+        below logEnd: Int64,
+        _ rules: ShareRules,
+        _ now: ShareTime
+    ) -> (offset: Int64, count: Int64)? {
+        let room = room(rules)
+        let due = runs.first { Self.isDue($0, now) }
+        let offset = due?.first ?? end
+        let count = due == nil ? min(room.locks, room.new) : room.locks
+        return count > 0 && offset < logEnd ? (offset, count) : nil
+    }
+
+    /// Locks for a member what is free in some batches.
+    ///
+    /// - Parameter batches: all that the log has from `offset` up to the last of them. Offsets
+    ///   that none of them has were cleaned away.
+    func acquire(
+        _ batches: [ShareBatch],
+        from offset: Int64,
+        for wish: ShareWish,
+        _ rules: ShareRules,
+        _ now: ShareTime
+    ) -> ShareStep {
+        guard let highest = batches.last?.last, highest >= offset else { return ShareStep() }
+        var free = runs(from: offset, through: highest).filter { Self.isDue($0, now) }
+        if (offset...highest).contains(end) { free.append(ShareRun(first: end, last: highest)) }
+        free.reverse()
+        var room = room(rules)
+        if wish.isExact { room.locks = min(room.locks, wish.recordsMax) }
+        let length = rules.lockMilliseconds
+        let lock = ShareLock(
+            holder: wish.holder,
+            milliseconds: length,
+            end: now.uptime + Int64(length)
+        )
+        var (step, taken) = (ShareStep(), Int64(0))
+        for batch in batches where taken < wish.recordsMax {
+            while let run = free.last, run.first <= batch.last {
+                let isGap = run.first < batch.first
+                var part = run.part(from: run.first, through: isGap ? batch.first - 1 : batch.last)
+                if isGap || batch.isSkipped {
+                    step.add(part.with(.done))
+                } else {
+                    let (isNew, goesAlone) = (part.first >= end, Self.goesAlone(part, rules))
+                    let count = min(part.count, room.locks - taken, isNew ? room.new : .max)
+                    guard count > 0, !goesAlone || taken == 0 else { return step }
+                    part.last = part.first + (goesAlone ? 0 : count - 1)
+                    part.deliveries = Int16(clamping: Int(part.deliveries) + 1)
+                    step.add(part.with(.locked(lock)), as: .delivered)
+                    if goesAlone { return step }
+                    taken += count
+                    if isNew { room.new -= count }
+                }
+                free.removeLast()
+                if part.last < run.last {
+                    free.append(run.part(from: part.last + 1, through: .max))
+                }
+            }
+        }
+        return step
+    }
+
+    /// Whether records get their last try one by one.
+    ///
+    /// One record that kills each member would else take all that came with it to the dead letters.
+    private static func goesAlone(_ run: ShareRun, _ rules: ShareRules) -> Bool {
+        guard case .waiting(_, after: .expired) = run.state else { return false }
+        return run.deliveries >= rules.deliveriesMax - 1
+    }
+
+    /// Takes what a member says of its records: all of it, or nothing.
+    ///
+    /// - Parameters:
+    ///   - acknowledgements: in order, without overlaps.
+    ///   - logStart: what lies before it is deleted, and nobody has to hold it.
+    /// - Throws: 121 if the member does not hold one of the records.
+    func acknowledge(
+        _ acknowledgements: [ShareAcknowledgement],
+        by holder: UInt64,
+        logStart: Int64,
+        _ rules: ShareRules,
+        _ now: ShareTime
+    ) throws(KafkaError) -> ShareStep {
+        var step = ShareStep()
+        for one in acknowledgements where one.last >= logStart {
+            let first = max(one.first, logStart)
+            let held = runs(from: first, through: one.last).filter { $0.lock?.holder == holder }
+            guard one.verdict == .gap || held.offsetCount - 1 == one.last - first else {
+                throw .invalidRecordState
+            }
+            for run in held {
+                switch one.verdict {
+                case .gap: step.add(run.with(.done))
+                case .accept: step.add(run.with(.done), as: .accepted)
+                case .release: step.fail(run, .released, rules, now)
+                case .reject: step.fail(run, .rejected, rules, now)
+                case .renew:
+                    let length = rules.lockMilliseconds
+                    let end = now.uptime + Int64(length)
+                    let lock = ShareLock(holder: holder, milliseconds: length, end: end)
+                    // The next leader has to know how long it must wait, but not since when.
+                    if run.lock?.milliseconds == length {
+                        step.renewals.join(run.with(.locked(lock)))
+                    } else {
+                        step.add(run.with(.locked(lock)))
+                    }
+                }
+            }
+        }
+        return step
+    }
+
+    /// Ends the locks whose time is over.
+    func expire(_ rules: ShareRules, _ now: ShareTime) -> ShareStep {
+        var step = ShareStep()
+        for run in runs where run.lock.map({ $0.end <= now.uptime }) == true {
+            step.fail(run, .expired, rules, now)
+        }
+        return step
+    }
+
+    /// Ends the locks of a member that leaves.
+    func release(from holder: UInt64, _ rules: ShareRules, _ now: ShareTime) -> ShareStep {
+        var step = ShareStep()
+        for run in runs where run.lock?.holder == holder { step.fail(run, .closed, rules, now) }
+        return step
+    }
+
+    /// Lets all locks last for their whole time from now on, as a new leader does.
+    ///
+    /// The former leader may have renewed each of them in its last moment.
+    mutating func inherit(at now: ShareTime) {
+        apply(
+            runs.compactMap { run in
+                guard var lock = run.lock else { return nil }
+                (lock.end, lock.isInherited) = (now.uptime + Int64(lock.milliseconds), true)
+                return run.with(.locked(lock))
+            }
+        )
+    }
+}

@@ -1,0 +1,153 @@
+import KafkaProtocol
+import Metadata
+import Model
+
+/// One ShareFetch or ShareAcknowledge while its partitions answer.
+///
+/// - Thread: the event loop of the connection.
+/// - Invariant: it is answered once, when all that was begun has ended.
+final class ShareExchange {
+    /// What the client hears of one partition.
+    struct Outcome {
+        let place: SharePlace
+        var find = ShareFind()
+        var acknowledgeError = KafkaError.none
+    }
+
+    let request: KafkaRequest
+    let session: ShareSession
+    private(set) var outcomes: [Outcome] = []
+    private var indexes: [SharePlace: Int] = [:]
+    /// What has not ended; the first one is the handler itself.
+    private var missing = 1
+    private let answer: (ShareExchange) -> Void
+    /// The topic that was looked up last.
+    private var known: (id: UniqueID, topic: Result<TopicInfo, KafkaError>)?
+
+    var broker: Broker { request.connection.broker }
+
+    init(
+        _ request: KafkaRequest,
+        _ session: ShareSession,
+        answer: @escaping (ShareExchange) -> Void
+    ) {
+        (self.request, self.session, self.answer) = (request, session, answer)
+    }
+
+    /// Something begins for which the answer has to wait.
+    func begin() { missing += 1 }
+
+    /// It has ended.
+    func end() {
+        missing -= 1
+        if missing == 0 { answer(self) }
+    }
+
+    /// Lets a partition stand in the answer, and changes what is said of it.
+    func tell(of place: SharePlace, _ change: (inout Outcome) -> Void = { _ in }) {
+        let index = indexes[place] ?? outcomes.count
+        if index == outcomes.count {
+            indexes[place] = index
+            outcomes.append(Outcome(place: place))
+        }
+        change(&outcomes[index])
+    }
+
+    /// The Raft group of a partition, or why the client gets nothing of it.
+    func group(of place: SharePlace) -> Result<RaftGroupID, KafkaError> {
+        let topic = known.flatMap { $0.id == place.topic ? $0.topic : nil } ?? look(up: place.topic)
+        known = (place.topic, topic)
+        return topic.flatMap {
+            $0.partition(PartitionID(place.partition)).map { .success($0.group) }
+                ?? .failure(.unknownTopicOrPartition)
+        }
+    }
+
+    private func look(up id: UniqueID) -> Result<TopicInfo, KafkaError> {
+        guard let topic = broker.metadata.topic(TopicID(id)) else {
+            return .failure(broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower)
+        }
+        guard request.allows(.read, .topic(topic.name.text)) else {
+            return .failure(.topicAuthorizationFailed)
+        }
+        return topic.name.isInternal ? .failure(.invalidTopicException) : .success(topic)
+    }
+
+    /// Brings what the member says of a partition's records to its leader here.
+    func acknowledge(
+        _ acknowledgements: Result<[ShareAcknowledgement], KafkaError>,
+        in place: SharePlace
+    ) {
+        tell(of: place)
+        if case .success([]) = acknowledgements { return }
+        begin()
+        let ended = { [self] (error: KafkaError) in
+            if error != .none { tell(of: place) { $0.acknowledgeError = error } }
+            end()
+        }
+        do throws(KafkaError) {
+            let (group, said) = (try group(of: place).get(), try acknowledgements.get())
+            let (name, holder) = (session.group, session.holder)
+            broker.askShareLeader(of: group, absent: .notLeaderOrFollower, then: ended) {
+                $0.acknowledge(said, by: holder, of: name, completion: $1)
+            }
+        } catch { ended(error) }
+    }
+
+    /// Frees what the member holds in the partitions of its session, which ends.
+    func releaseAll() {
+        let (name, holder) = (session.group, session.holder)
+        for place in session.places {
+            guard case .success(let group) = group(of: place) else { continue }
+            begin()
+            let ended = { [self] (_: Bool) in end() }
+            broker.askShareLeader(of: group, absent: false, then: ended) { leader, answer in
+                leader.release(from: holder, of: name) { answer(true) }
+            }
+        }
+    }
+}
+
+// MARK: The answer
+
+extension ShareExchange {
+    /// How long a lock lasts that is given or renewed now.
+    var lockMilliseconds: Int32 {
+        broker.metadata.cluster.groupSettings(of: session.group).shareRecordLockDurationMs
+    }
+
+    /// The outcomes by topic.
+    var topics: [(id: UniqueID, outcomes: [Outcome])] {
+        let byTopic = Dictionary(grouping: outcomes, by: \.place.topic)
+        return outcomes.map(\.place.topic).once(by: \.self).map { ($0, byTopic[$0] ?? []) }
+    }
+
+    /// The current leader of a partition for which the client has asked the wrong broker.
+    func leader(after outcome: Outcome, _ leaders: inout CurrentLeaders) -> CurrentLeaders.Leader? {
+        guard [outcome.find.error, outcome.acknowledgeError].contains(.notLeaderOrFollower),
+            let name = broker.metadata.topic(TopicID(outcome.place.topic))?.name.text
+        else { return nil }
+        return leaders.add(name, outcome.place.partition, broker, request.brokers(of: broker))
+    }
+}
+
+extension Broker {
+    /// Asks what decides for the share groups of a partition, on its shard.
+    ///
+    /// - Parameter absent: the answer if this broker does not lead the partition.
+    func askShareLeader<Answer: Sendable>(
+        of group: RaftGroupID,
+        absent: Answer,
+        then: @escaping (Answer) -> Void,
+        _ question: @escaping @Sendable (ShareLeader, @escaping (Answer) -> Void) -> Void
+    ) {
+        ask(others.map.shard(of: group)) { broker, answer in
+            guard let leader = broker.shard.table.partition(of: group)?.leadShares() else {
+                return answer(absent)
+            }
+            question(leader, answer)
+        } then: {
+            then($0)
+        }
+    }
+}

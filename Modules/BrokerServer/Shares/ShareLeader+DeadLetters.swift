@@ -1,0 +1,203 @@
+import Compression
+import InterBrokerProtocol
+import Model
+import NIOCore
+import RecordBatch
+
+/// The dead letters of some records that a share group has given up.
+struct ShareDeadLetters: Sendable {
+    private(set) var records: [Record] = []
+    /// The last offset that needs no further letter when these are written.
+    private(set) var last: Int64
+    private var bytes = 0
+
+    /// With so many bytes no further letter is written in the same batch.
+    private static let bytesMax = 1 << 20
+
+    /// Makes the letters; it takes as long as it does to decompress the batches.
+    ///
+    /// - Parameters:
+    ///   - runs: the offsets that are given up; not empty.
+    ///   - batches: all that the log has from the first of them on, up to any place.
+    ///   - origin: what all letters say of themselves.
+    init(of runs: [ShareRun], in batches: ByteBuffer, from origin: DeadLetter) {
+        last = (runs.first?.first ?? 0) - 1
+        for (header, bytes) in batches.recordBatches {
+            let (first, end) = (header.baseOffset.rawValue, header.lastOffset.rawValue)
+            let within = runs.filter { $0.first <= end && $0.last >= first }
+            let found = within.isEmpty ? [:] : Self.records(in: bytes, header, wanted: within)
+            for run in within.map({ $0.part(from: first, through: end) }) {
+                for offset in run.first...run.last {
+                    var letter = origin
+                    (letter.offset, letter.deliveries) = (offset, Int(run.deliveries))
+                    if case .dead(let failure) = run.state { letter.reason = failure.reason }
+                    guard add(letter, found, header) else { return }
+                    last = offset
+                }
+            }
+            last = end
+        }
+    }
+
+    /// Adds the letter of one offset; false if it has to wait for the next batch.
+    ///
+    /// A record that no letter can hold must not keep back all behind it: its letter only says
+    /// where it is.
+    private mutating func add(
+        _ letter: DeadLetter,
+        _ found: [Int64: Record]?,
+        _ header: RecordBatchHeader
+    ) -> Bool {
+        var letter = letter
+        var record = Record(key: nil, value: nil)
+        if let found {
+            // Cleaning may have taken it away.
+            guard let original = letter.offset.flatMap({ found[$0] }) else { return true }
+            record = original
+        } else {
+            letter.reason += "; the record cannot be read" + DeadLetter.withoutContent
+        }
+        letter.timestamp = header.appendTime ?? header.baseTimestamp &+ record.timestampDelta
+        if Self.size(of: record) > WriteRecordsRequest.batchBytesMax - 4_096 {
+            (record.key, record.value, record.headers) = (nil, nil, [])
+            letter.reason += "; the record is too large" + DeadLetter.withoutContent
+        }
+        record.headers = letter.headers(after: record.headers)
+        bytes += Self.size(of: record)
+        guard records.isEmpty || bytes <= Self.bytesMax else { return false }
+        records.append(record)
+        return true
+    }
+
+    /// At least the bytes that a record takes in a batch.
+    private static func size(of record: Record) -> Int {
+        let content = (record.key?.count ?? 0) + (record.value?.count ?? 0) + 32
+        return record.headers.reduce(content) { $0 + $1.key.count + ($1.value?.count ?? 0) + 10 }
+    }
+
+    /// Some records of a batch by offset; nil if it cannot be read.
+    private static func records(
+        in batch: ByteBuffer,
+        _ header: RecordBatchHeader,
+        wanted: [ShareRun]
+    ) -> [Int64: Record]? {
+        let plain = batch.withUnsafeReadableBytes { bytes in
+            let packed = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
+            let limit = max(RecordRules.decompressedBytesLeast, packed.count)
+            return try? CompressionCodec.records(packed, of: header, limit: limit)
+        }
+        guard let plain else { return nil }
+        var (iterator, rest) = (RecordIterator(plain, count: header.recordCount), wanted[...])
+        var found: [Int64: Record] = [:]
+        while !rest.isEmpty, let record = iterator.next() {
+            let offset = header.baseOffset.rawValue &+ Int64(record.offsetDelta)
+            rest = rest.drop { $0.last < offset }
+            if let run = rest.first, run.first <= offset { found[offset] = record }
+        }
+        return iterator.isDamaged ? nil : found
+    }
+}
+
+extension ShareFailure {
+    /// What a dead letter says of it.
+    fileprivate var reason: String {
+        switch self {
+        case .rejected: "rejected"
+        case .released, .none: "out of tries: released"
+        case .expired: "out of tries: the lock expired"
+        case .closed: "out of tries: the member left"
+        }
+    }
+}
+
+// A record that is given up is done only when its dead letter is committed. A leader that ends
+// between the two leaves a letter that its successor writes again.
+extension ShareLeader {
+    /// So many offsets are read at a time.
+    private static let lettersMax: Int64 = 1_000
+    /// The pause after letters could not be written; milliseconds.
+    private static let letterPause: Int64 = 1_000
+
+    /// Writes the next dead letters of a group, unless some are being written.
+    func writeDeadLetters(of group: String) {
+        guard let partition, nextLetters[group] ?? .min <= service.now.uptime else { return }
+        nextLetters[group] = nil
+        // Only what is committed: another leader might still deliver the rest.
+        guard let committed = partition.shares.groups[group],
+            let first = committed.runs.first(where: \.isDead)?.first
+        else { return }
+        let runs = committed.runs(from: first, through: first + Self.lettersMax - 1).filter(
+            \.isDead
+        )
+        nextLetters[group] = .max
+        guard let target = rules(of: group).deadLetterTopic else {
+            return finish(runs, of: group, as: .dropped)
+        }
+        let origin = DeadLetter(
+            reason: "",
+            deliveries: 0,
+            topic: partition.topic,
+            partition: partition.id,
+            group: group,
+            timestamp: -1
+        )
+        partition.readForShares(
+            from: first,
+            count: (runs.last?.last ?? first) - first + 1,
+            below: partition.highWatermark.rawValue,
+            bytesMax: 1 << 20
+        ) { [self] result in
+            guard case .success(let bytes) = result, bytes.readableBytes > 0 else {
+                return postpone(group, "the record at offset \(first) cannot be read")
+            }
+            service.makeElsewhere({ ShareDeadLetters(of: runs, in: bytes, from: origin) }) {
+                [self] in
+                send($0, for: runs, of: group, to: target)
+            }
+        }
+    }
+
+    private func send(
+        _ letters: ShareDeadLetters,
+        for runs: [ShareRun],
+        of group: String,
+        to topic: String
+    ) {
+        guard let partition, let writer = service.shard?.recordWriter else { return }
+        writer.write(records: letters.records, to: topic, spread: Int(partition.id)) {
+            [self] error in
+            guard error == .none else { return postpone(group, "topic \(topic): \(error)") }
+            let written = runs.filter { $0.first <= letters.last }
+            finish(
+                written.map { $0.part(from: 0, through: letters.last) },
+                of: group,
+                as: .deadLetter
+            )
+        }
+    }
+
+    /// Notes that offsets need no letter any more, and goes on with the next ones.
+    private func finish(_ runs: [ShareRun], of group: String, as event: ShareEvent) {
+        // The group may have been set to another offset meanwhile.
+        let dead = runs.flatMap {
+            table.groups[group]?.runs(from: $0.first, through: $0.last) ?? []
+        }
+        .filter(\.isDead)
+        let step = ShareStep(
+            changes: dead.map { $0.with(.done) },
+            counts: [event: dead.offsetCount]
+        )
+        take(step, of: group) { [self] error in
+            guard error == .none else { return postpone(group, "\(error)") }
+            nextLetters[group] = nil
+            if !dead.isEmpty { writeDeadLetters(of: group) }
+        }
+    }
+
+    private func postpone(_ group: String, _ reason: String) {
+        nextLetters[group] = service.now.uptime + Self.letterPause
+        if let partition, partition.acceptsBatches {
+            service.tellOfDeadLetters(of: group, in: partition, reason)
+        }
+    }
+}

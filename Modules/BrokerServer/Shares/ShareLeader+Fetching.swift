@@ -1,0 +1,192 @@
+import Metadata
+import Model
+import NIOCore
+import RecordBatch
+
+/// What a fetch has got in one partition.
+struct ShareFind: Sendable {
+    var error = KafkaError.none
+    var message: String?
+    /// Whole batches, which may have other records than those that were locked.
+    var records = ByteBuffer()
+    /// The offsets that were locked for the member.
+    var locked: [ShareRun] = []
+}
+
+// How records get to members.
+extension ShareLeader {
+    /// Locks records for a member.
+    ///
+    /// - Parameters:
+    ///   - isFirst: whether the answer has no records yet, so that a batch of any size fits.
+    ///   - decided: called first, perhaps before this returns, with what the member is to get.
+    ///   - completion: called with what it may hear: the same, once that is committed.
+    func acquire(
+        for wish: ShareWish,
+        isFirst: Bool,
+        decided: @escaping (ShareFind) -> Void,
+        completion: @escaping (ShareFind) -> Void
+    ) {
+        let (group, rules) = (wish.group, rules(of: wish.group))
+        let end = { (find: ShareFind) in
+            decided(find)
+            completion(find)
+        }
+        guard let partition else { return end(ShareFind(error: .notLeaderOrFollower)) }
+        guard !reading.contains(group) else { return end(ShareFind()) }
+        guard let deliveries = table.groups[group] else {
+            return begin(group, rules, in: partition) { [self] refusal in
+                if let refusal { return end(refusal) }
+                acquire(for: wish, isFirst: isFirst, decided: decided, completion: completion)
+            }
+        }
+        guard let next = deliveries.next(below: logEnd(rules), rules, service.now) else {
+            return end(ShareFind())
+        }
+        reading.insert(group)
+        partition.readForShares(
+            from: next.offset,
+            count: min(next.count, wish.recordsMax),
+            below: logEnd(rules),
+            bytesMax: wish.bytesMax
+        ) { [self] result in
+            reading.remove(group)
+            switch result {
+            case .success(let bytes) where bytes.readableBytes > wish.bytesMax && !isFirst:
+                end(ShareFind())
+            case .success(let bytes) where bytes.readableBytes > 0:
+                lock(bytes, from: next.offset, for: wish, rules, decided, completion)
+            case .success: end(ShareFind(error: .kafkaStorageError))
+            // Retention was faster, and has moved the group on.
+            case .failure(.offsetOutOfRange) where table.groups[group]?.start != deliveries.start:
+                end(ShareFind())
+            case .failure(let error):
+                end(ShareFind(error: error == .offsetOutOfRange ? .kafkaStorageError : error))
+            }
+            offer(to: group)
+        }
+    }
+
+    private func lock(
+        _ bytes: ByteBuffer,
+        from offset: Int64,
+        for wish: ShareWish,
+        _ rules: ShareRules,
+        _ decided: (ShareFind) -> Void,
+        _ completion: @escaping (ShareFind) -> Void
+    ) {
+        let batches = bytes.recordBatches
+        let offsets = describe(batches.map(\.header), rules)
+        let step = table.groups[wish.group]?.acquire(
+            offsets,
+            from: offset,
+            for: wish,
+            rules,
+            service.now
+        )
+        guard let step, !step.changes.isEmpty else {
+            decided(ShareFind())
+            return completion(ShareFind())
+        }
+        var find = ShareFind(locked: step.changes.filter { $0.lock != nil })
+        var rest = find.locked[...]
+        for (batch, place) in zip(batches, offsets) {
+            rest = rest.drop { $0.last < place.first }
+            guard let run = rest.first, run.first <= place.last else { continue }
+            find.records.writeImmutableBuffer(batch.bytes)
+        }
+        // The answer of a step that fails at once has to come after the decision.
+        var (isDecided, early) = (false, ShareFind?.none)
+        let found = find
+        let isTaken = take(step, of: wish.group) { [self] error in
+            let find = error == .none ? handOver(found, to: wish) : ShareFind(error: error)
+            if isDecided { completion(find) } else { early = find }
+        }
+        decided(isTaken ? find : early ?? ShareFind())
+        isDecided = true
+        if let early { completion(early) }
+    }
+
+    /// Lets locks begin now, when the member hears of them: their commit may have taken long.
+    ///
+    /// - Returns: what the member still holds.
+    private func handOver(_ find: ShareFind, to wish: ShareWish) -> ShareFind {
+        guard let deliveries = table.groups[wish.group] else { return ShareFind() }
+        var find = find
+        let now = service.now
+        find.locked = find.locked.flatMap { given in
+            deliveries.runs(from: given.first, through: given.last).compactMap { run in
+                guard var lock = run.lock, lock == given.lock else { return nil }
+                lock.end = now.uptime + Int64(lock.milliseconds)
+                return run.with(.locked(lock))
+            }
+        }
+        table.groups[wish.group]?.apply(find.locked)
+        return find.locked.isEmpty ? ShareFind() : find
+    }
+
+    /// The offsets of batches, and which of them members do not get.
+    private func describe(_ headers: [RecordBatchHeader], _ rules: ShareRules) -> [ShareBatch] {
+        var aborted: [Int64: [AbortedTransaction]] = [:]
+        if rules.readsCommitted, let partition, let first = headers.first, let last = headers.last {
+            let all = partition.abortedTransactions(from: first.baseOffset, to: last.lastOffset + 1)
+            aborted = Dictionary(grouping: all, by: \.producerID)
+        }
+        return headers.map { header in
+            let isAborted = aborted[header.producerID]?.contains {
+                ($0.firstOffset...$0.lastOffset).contains(header.baseOffset)
+            }
+            return ShareBatch(
+                first: header.baseOffset.rawValue,
+                last: header.lastOffset.rawValue,
+                isSkipped: header.attributes.contains(.control) || header.recordCount == 0
+                    || (header.attributes.contains(.transactional) && isAborted == true)
+            )
+        }
+    }
+}
+
+// MARK: Where a group begins
+
+extension ShareLeader {
+    /// Lets a group begin where its settings say; the completion gets nil if it has a place now.
+    private func begin(
+        _ group: String,
+        _ rules: ShareRules,
+        in partition: Partition,
+        completion: @escaping (ShareFind?) -> Void
+    ) {
+        let logEnd = logEnd(rules)
+        let begin = { [self] (offset: Int64) in
+            guard table.groups[group] == nil else { return completion(nil) }
+            guard table.groups.count < ShareTable.groupsMax else {
+                service.tellOfTooManyGroups(group, in: partition)
+                return completion(
+                    ShareFind(error: .unknownServerError, message: Self.tooManyGroups)
+                )
+            }
+            // Nobody has to wait for its commit: whatever a member gets stands behind it.
+            var error = KafkaError.none
+            let isWritten = write(.begin(offset), of: group) { error = $0 }
+            completion(isWritten ? nil : ShareFind(error: error))
+        }
+        switch rules.reset {
+        case .latest: begin(logEnd)
+        case .earliest: begin(partition.logStartOffset.rawValue)
+        case .byDuration(let milliseconds):
+            reading.insert(group)
+            let time = max(0, service.now.unix - milliseconds)
+            ListOffsetsHandler.findByTime(time, partition) { [self] finding in
+                reading.remove(group)
+                switch finding {
+                case .found(let offset, _, _): begin(offset < 0 ? logEnd : offset)
+                case .failed(let error): completion(ShareFind(error: error))
+                }
+            }
+        }
+    }
+
+    /// What a client is told if there is no room for its group.
+    static let tooManyGroups =
+        "\(ShareTable.groupsMax) share groups read this partition already: delete one of them"
+}

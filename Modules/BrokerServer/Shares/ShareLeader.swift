@@ -1,0 +1,175 @@
+import Model
+import NIOCore
+import RaftLog
+
+/// Decides for the share groups of one partition, during one term in which its replica leads.
+///
+/// - Thread: the shard's event loop.
+/// - Invariant: `table` is what the log says, with the notes that are not committed yet. No member
+///   hears of a decision before it is committed, or before a majority has confirmed this leader.
+final class ShareLeader {
+    /// Nil once the term is over.
+    private(set) weak var partition: Partition?
+    var log: any ShareLog
+    var table: ShareTable
+    let service: ShareService
+    /// The groups for which the log is being read: a second reader would find the same records.
+    var reading: Set<String> = []
+    /// The uptime before which a group writes no dead letters; the largest one while it does.
+    var nextLetters: [String: Int64] = [:]
+    /// The fetches that wait for records, by group, the oldest first.
+    private var waiting: [String: [ShareFetchID]] = [:]
+
+    init(_ partition: Partition, log: any ShareLog, service: ShareService) {
+        (self.partition, self.log, self.service) = (partition, log, service)
+        table = partition.shares
+        let now = service.now
+        for group in partition.shares.groups.keys { table.groups[group]?.inherit(at: now) }
+        service.leaders[partition.identity.group] = self
+    }
+
+    /// Ends the term; fetches that wait find out that they have to ask elsewhere.
+    func depose() {
+        if let partition { service.leaders[partition.identity.group] = nil }
+        partition = nil
+        for fetch in waiting.values.joined() { service.wake(fetch) }
+        waiting = [:]
+    }
+
+    /// The rules of a group for this partition, as the settings are now.
+    func rules(of group: String) -> ShareRules { service.rules(of: group, in: partition?.topic) }
+
+    /// The first offset that members may not see.
+    func logEnd(_ rules: ShareRules) -> Int64 {
+        (rules.readsCommitted ? partition?.lastStableOffset : partition?.highWatermark)?.rawValue
+            ?? 0
+    }
+
+    /// Ends locks, and offers records whose pause is over; called ten times a second.
+    func tick(_ now: ShareTime) {
+        for group in table.groups.keys.filter({ table.groups[$0]?.runs.isEmpty == false }) {
+            let step = table.groups[group]?.expire(rules(of: group), now)
+            if let step, !step.changes.isEmpty { take(step, of: group) { _ in } }
+            writeDeadLetters(of: group)
+        }
+        offer()
+    }
+}
+
+// MARK: The log
+
+extension ShareLeader {
+    /// Appends a note, by which everything after it is judged at once.
+    ///
+    /// - Returns: whether it has entered the log.
+    @discardableResult
+    func write(
+        _ content: ShareNote.Content,
+        of group: String,
+        completion: @escaping (KafkaError) -> Void
+    ) -> Bool {
+        guard let partition else {
+            completion(.notLeaderOrFollower)
+            return false
+        }
+        let note = ShareNote(group: group, content: content)
+        guard log.write(note, completion: completion) else { return false }
+        table.apply(note, logStart: partition.history.start.rawValue)
+        return true
+    }
+
+    /// Lets a step happen; the completion gets `none` when every later leader will respect it.
+    ///
+    /// A renewal is not written, or a log without new records could grow for ever. It is enough
+    /// that this replica still leads afterwards: the next leader begins each lock anew.
+    @discardableResult
+    func take(
+        _ step: ShareStep,
+        of group: String,
+        completion: @escaping (KafkaError) -> Void
+    ) -> Bool {
+        table.groups[group]?.apply(step.renewals)
+        guard !step.changes.isEmpty else {
+            log.confirmLeader(completion: completion)
+            return true
+        }
+        return write(.change(step.changes), of: group) { [service] error in
+            if error == .none { service.count(step.counts) }
+            completion(error)
+        }
+    }
+}
+
+// MARK: Members
+
+extension ShareLeader {
+    /// Takes what a member says of its records.
+    func acknowledge(
+        _ acknowledgements: [ShareAcknowledgement],
+        by holder: UInt64,
+        of group: String,
+        completion: @escaping (KafkaError) -> Void
+    ) {
+        guard let deliveries = table.groups[group] else { return completion(.invalidRecordState) }
+        do throws(KafkaError) {
+            let step = try deliveries.acknowledge(
+                acknowledgements,
+                by: holder,
+                logStart: partition?.history.start.rawValue ?? 0,
+                rules(of: group),
+                service.now
+            )
+            take(step, of: group) { [self] error in
+                completion(error)
+                writeDeadLetters(of: group)
+            }
+        } catch { return completion(error) }
+        offer(to: group)
+    }
+
+    /// Frees what a member holds, since it has ended its session.
+    func release(from holder: UInt64, of group: String, completion: @escaping () -> Void) {
+        let step = table.groups[group]?.release(from: holder, rules(of: group), service.now)
+        guard let step, !step.changes.isEmpty else { return completion() }
+        // If this fails, the locks end by themselves.
+        take(step, of: group) { _ in completion() }
+        offer(to: group)
+    }
+}
+
+// MARK: Fetches that wait
+
+extension ShareLeader {
+    /// Wakes a fetch once, when there may be records for it.
+    func notify(_ fetch: ShareFetchID, of group: String) {
+        if waiting[group]?.contains(fetch) != true { waiting[group, default: []].append(fetch) }
+        offer(to: group)
+    }
+
+    /// Forgets a fetch that has ended; what it has left is for the next one.
+    func forget(_ fetch: ShareFetchID, of group: String) {
+        waiting[group]?.removeAll { $0 == fetch }
+        offer(to: group)
+    }
+
+    /// Offers to all groups what there is.
+    func offer() {
+        guard !waiting.isEmpty else { return }
+        for group in Array(waiting.keys) { offer(to: group) }
+    }
+
+    /// Wakes the fetch that has waited longest, if there are records for it.
+    ///
+    /// Only one is woken: the others would find nothing.
+    func offer(to group: String) {
+        guard let fetch = waiting[group]?.first else {
+            waiting[group] = nil
+            return
+        }
+        guard !reading.contains(group), let deliveries = table.groups[group] else { return }
+        let rules = rules(of: group)
+        guard deliveries.next(below: logEnd(rules), rules, service.now) != nil else { return }
+        waiting[group]?.removeFirst()
+        service.wake(fetch)
+    }
+}

@@ -1,0 +1,189 @@
+import InterBroker
+import InterBrokerProtocol
+import Metadata
+import Model
+import NIOCore
+
+/// Asks the leaders of partitions, wherever they are, how far share groups have come, and has
+/// them change that.
+///
+/// - Thread: the event loop of its shard.
+final class ShareOffsets {
+    private unowned let broker: Broker
+    private let calls: BrokerCalls<ShareOffsetQuestion, ShareOffsetAnswer>
+
+    /// So long a partition may be without a leader that answers.
+    private static let patience = TimeAmount.seconds(5)
+    private static let pause = TimeAmount.milliseconds(200)
+
+    init(_ broker: Broker) {
+        self.broker = broker
+        calls = BrokerCalls(eventLoop: broker.eventLoop) {
+            $0.shareGroup.utf8.count
+        } send: {
+            [unowned broker] target, questions, done in
+            broker.call(target, ShareOffsetsRequest(questions: questions)) { done($0?.answers) }
+        }
+    }
+
+    /// Gets an answer to each question, in their order; long lists are asked in parts.
+    func ask(
+        _ questions: [ShareOffsetQuestion],
+        completion: @escaping ([ShareOffsetAnswer]) -> Void
+    ) {
+        var answers: [ShareOffsetAnswer] = []
+        let deadline = broker.eventLoop.now + Self.patience
+        func askNext() {
+            let part = questions[answers.count...].prefix(ShareOffsetsRequest.countMax)
+            let pending = PendingAnswers<ShareOffsetAnswer>(count: part.count) { [self] in
+                answers += $0
+                guard answers.count < questions.count else { return completion(answers) }
+                later(.microseconds(100), askNext)
+            }
+            for (place, question) in part.enumerated() {
+                attempt(question, until: deadline) { pending.settle(place, $0) }
+            }
+            pending.started()
+        }
+        askNext()
+    }
+
+    /// Has all partitions of some topics forget a group; the completion gets an error for each
+    /// topic.
+    func delete(
+        _ group: String,
+        in topics: [TopicInfo],
+        completion: @escaping ([KafkaError]) -> Void
+    ) {
+        let questions = topics.flatMap(\.partitions).map {
+            ShareOffsetQuestion(group: $0.group, shareGroup: group, action: .delete)
+        }
+        ask(questions) { answers in
+            var rest = answers[...]
+            completion(
+                topics.map { topic in
+                    defer { rest = rest.dropFirst(topic.partitions.count) }
+                    return rest.prefix(topic.partitions.count).first { $0.error != .none }?.error
+                        ?? .none
+                }
+            )
+        }
+    }
+
+    private func later(_ pause: TimeAmount, _ work: @escaping () -> Void) {
+        let bound = NIOLoopBound((broker, work), eventLoop: broker.eventLoop)
+        broker.eventLoop.scheduleTask(in: pause) { bound.value.1() }
+    }
+
+    private func attempt(
+        _ question: ShareOffsetQuestion,
+        until deadline: NIODeadline,
+        completion: @escaping (ShareOffsetAnswer) -> Void
+    ) {
+        let answered = { [self] (answer: ShareOffsetAnswer?) in
+            if let answer, answer.error != .notLeaderOrFollower { return completion(answer) }
+            guard broker.eventLoop.now < deadline else {
+                return completion(ShareOffsetAnswer(.leaderNotAvailable))
+            }
+            later(Self.pause) { [self] in attempt(question, until: deadline, completion: completion)
+            }
+        }
+        guard let leader = broker.leaders.leader(of: question.group)?.node.broker else {
+            return answered(nil)
+        }
+        guard leader != broker.options.brokerID else {
+            return broker.answer(question, then: answered)
+        }
+        calls.ask(question, of: leader, completion: answered)
+    }
+}
+
+extension ShareOffsetAnswer {
+    init(_ error: KafkaError) { self.init(errorCode: error.rawValue) }
+
+    var error: KafkaError { KafkaError(rawValue: errorCode) ?? .unknownServerError }
+}
+
+extension Broker {
+    /// Lets the deletion of a share group reach the partitions that it has read.
+    func serveShares() {
+        shard.coordinator.removeShareState = { [unowned self] group, topics, completion in
+            shareOffsets.delete(group, in: topics.compactMap { metadata.topic($0) }) { errors in
+                // Clients try again after this one.
+                completion(errors.allSatisfy { $0 == .none } ? nil : .coordinatorNotAvailable)
+            }
+        }
+    }
+
+    /// Answers a question about a partition that this broker leads.
+    func answer(_ question: ShareOffsetQuestion, then: @escaping (ShareOffsetAnswer) -> Void) {
+        let absent = ShareOffsetAnswer(.notLeaderOrFollower)
+        askShareLeader(of: question.group, absent: absent, then: then) {
+            $0.answer(question, completion: $1)
+        }
+    }
+}
+
+extension ShareLeader {
+    fileprivate func answer(
+        _ question: ShareOffsetQuestion,
+        completion: @escaping (ShareOffsetAnswer) -> Void
+    ) {
+        let group = question.shareGroup
+        let ended = { (error: KafkaError) in completion(ShareOffsetAnswer(error)) }
+        guard let partition else { return ended(.notLeaderOrFollower) }
+        switch question.action {
+        case .describe:
+            log.confirmLeader { error in
+                guard error == .none, let deliveries = partition.shares.groups[group] else {
+                    return ended(error)
+                }
+                completion(
+                    ShareOffsetAnswer(
+                        startOffset: deliveries.start,
+                        lag: deliveries.lag(behind: partition.highWatermark.rawValue),
+                        leaderEpoch: partition.leaderEpoch
+                    )
+                )
+            }
+        case .alter:
+            guard (1...ShareTable.nameBytesMax).contains(group.utf8.count) else {
+                return ended(.invalidGroupID)
+            }
+            guard let offset = question.offset,
+                (0...partition.highWatermark.rawValue).contains(offset)
+            else { return ended(.offsetOutOfRange) }
+            guard table.groups[group] != nil || table.groups.count < ShareTable.groupsMax else {
+                return ended(.policyViolation)
+            }
+            write(.begin(offset), of: group, completion: ended)
+        case .delete:
+            // The note that has removed it may not be committed yet.
+            guard table.groups[group] != nil || partition.shares.groups[group] != nil else {
+                return log.confirmLeader(completion: ended)
+            }
+            write(.remove, of: group, completion: ended)
+        }
+    }
+}
+
+/// Answers another broker's questions about share groups in partitions that this one leads.
+struct ShareOffsetsHandler: InterBrokerRequestHandler {
+    let broker: BrokerReference
+
+    func handle(
+        _ request: ShareOffsetsRequest,
+        _ context: RequestContext
+    ) async throws(Refusal) -> ShareOffsetsResponse {
+        let answers: [ShareOffsetAnswer] = await broker.wait { broker, done in
+            let pending = PendingAnswers<ShareOffsetAnswer>(count: request.questions.count) {
+                done($0)
+            }
+            for (place, question) in request.questions.enumerated() {
+                broker.answer(question) { pending.settle(place, $0) }
+            }
+            pending.started()
+        }
+        return ShareOffsetsResponse(answers: answers)
+    }
+}

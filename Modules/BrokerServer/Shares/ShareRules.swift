@@ -1,0 +1,43 @@
+import Metadata
+
+/// What the settings of a share group and of a topic say about deliveries.
+struct ShareRules: Sendable {
+    /// How long a member has a record for itself.
+    var lockMilliseconds: Int32
+    /// How many records of a partition may be locked at a time.
+    var locksMax: Int64
+    /// How often a record is delivered at most.
+    var deliveriesMax: Int16
+    /// Whether records of open and of aborted transactions are left out.
+    var readsCommitted: Bool
+    /// Where a group begins that has not read the partition before.
+    var reset: ShareOffsetReset
+    /// How long a record waits after a delivery that came to nothing.
+    var backoff: RetryBackoff
+    /// Where records go that are given up; nil if they are only skipped.
+    var deadLetterTopic: String?
+
+    /// With so many records that are not done, a group gets no new ones of the partition.
+    ///
+    /// That limits the size of its state while records wait for their next try.
+    static let unfinishedMax: Int64 = 20_000
+
+    init(_ group: GroupSettings, topic: TopicConfigs? = nil) {
+        lockMilliseconds = group.shareRecordLockDurationMs
+        locksMax = Int64(group.sharePartitionMaxRecordLocks)
+        deliveriesMax =
+            topic?.retryMax.map { Int16(clamping: $0 + 1) } ?? group.shareDeliveryCountLimit
+        readsCommitted = group.shareReadsCommitted
+        reset = group.shareAutoOffsetReset
+        backoff = topic?.retryBackoff ?? RetryBackoff()
+        deadLetterTopic = topic?.deadLetterTopic
+    }
+}
+
+/// A moment on both clocks, in milliseconds.
+struct ShareTime: Sendable {
+    /// Locks end by this one, which never jumps.
+    var uptime: Int64
+    /// Records wait for their next try by this one, which another leader can go on with.
+    var unix: Int64
+}

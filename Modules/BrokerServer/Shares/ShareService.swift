@@ -1,0 +1,149 @@
+import InterBroker
+import Logging
+import Metadata
+import Model
+import NIOCore
+import RaftLog
+import Telemetry
+
+/// Names a fetch of a share group among those of all shards.
+struct ShareFetchID: Hashable, Sendable {
+    /// The shard of its connection.
+    let shard: Int
+    let number: UInt64
+}
+
+/// What one shard keeps for share groups: the partitions that it leads for them, and the sessions
+/// and fetches of its clients.
+///
+/// - Thread: the shard's event loop.
+final class ShareService {
+    /// The partitions here that share groups read, as long as they are led here.
+    var leaders: [RaftGroupID: ShareLeader] = [:]
+    /// By their connections.
+    var sessions: [ObjectIdentifier: ShareSession] = [:]
+    /// The fetches of this shard's clients that are under way, by number.
+    var fetches: [UInt64: PendingShareFetch] = [:]
+    /// Tells Unix milliseconds.
+    var unixClock: () -> Int64
+    /// Whether long work is done on another thread; a simulation has only one.
+    var usesThreads = true
+    private(set) weak var shard: Shard?
+    private let eventLoop: any EventLoop
+    private let logger: Logger
+    private let counters: [ShareEvent: CounterMetric]
+    private var nextFetch: UInt64 = 0
+    private var lines = LineBudget<Line>()
+
+    private enum Line { case tooManyGroups, deadLetters }
+
+    init(_ shard: Shard) {
+        (self.shard, eventLoop, logger) = (shard, shard.eventLoop, shard.logger)
+        unixClock = { [weak shard] in shard?.unixMilliseconds ?? 0 }
+        counters = Dictionary(
+            uniqueKeysWithValues: ShareEvent.allCases.map {
+                ($0, shard.metrics.registry.counter(.shareRecords, ["event": $0.rawValue]))
+            }
+        )
+    }
+
+    var now: ShareTime {
+        ShareTime(uptime: Int64(eventLoop.now.uptimeNanoseconds / 1_000_000), unix: unixClock())
+    }
+
+    /// The rules of a group for a topic, as the settings are now.
+    func rules(of group: String, in topic: String?) -> ShareRules {
+        guard let metadata = shard?.shared.metadata else { return ShareRules(GroupSettings()) }
+        let configs = topic.flatMap { metadata.configs(ofTopic: $0) }
+        return ShareRules(metadata.groupSettings(of: group), topic: configs)
+    }
+
+    /// Does the regular work; called ten times a second.
+    func tick() {
+        guard !leaders.isEmpty else { return }
+        let now = now
+        for leader in Array(leaders.values) { leader.tick(now) }
+    }
+
+    /// Makes something that may take long on another thread, and hands it over here.
+    func makeElsewhere<Value: Sendable>(
+        _ make: @escaping @Sendable () -> Value,
+        then take: @escaping (Value) -> Void
+    ) {
+        if usesThreads, let shard { shard.background.make(make, then: take) } else { take(make()) }
+    }
+
+    /// Counts what has happened to records.
+    func count(_ counts: [ShareEvent: Int64]) {
+        for (event, count) in counts { counters[event]?.add(Int(clamping: count)) }
+    }
+
+    /// A name for the next fetch of a client here.
+    func makeFetchID() -> ShareFetchID {
+        nextFetch += 1
+        return ShareFetchID(shard: shard?.others.number ?? 0, number: nextFetch)
+    }
+
+    /// Has a fetch look again, after what is being done now.
+    func wake(_ fetch: ShareFetchID) {
+        guard let others = shard?.others else { return }
+        guard fetch.shard == others.number else {
+            let wake = ShardMessage.work { $0.shard.shares.fetches[fetch.number]?.wake() }
+            return others.send(wake, to: fetch.shard)
+        }
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        eventLoop.execute { bound.value.fetches[fetch.number]?.wake() }
+    }
+}
+
+// MARK: Log lines
+
+extension ShareService {
+    func tellOfTooManyGroups(_ group: String, in partition: Partition) {
+        guard let unlogged = lines.take(.tooManyGroups) else { return }
+        BrokerLogLines.shareGroupRefused(group, partition, unlogged, logger)
+    }
+
+    func tellOfDeadLetters(of group: String, in partition: Partition, _ reason: String) {
+        guard let unlogged = lines.take(.deadLetters) else { return }
+        BrokerLogLines.shareDeadLettersWait(group, partition, reason, unlogged, logger)
+    }
+}
+
+extension BrokerLogLines {
+    fileprivate static func shareGroupRefused(
+        _ group: String,
+        _ partition: Partition,
+        _ unlogged: Int,
+        _ logger: Logger
+    ) {
+        logger.warning(
+            """
+            Share group \(group.debugDescription) gets nothing of \
+            \(partition.topic)-\(partition.id): \(ShareLeader.tooManyGroups)\(more(unlogged))
+            """,
+            metadata: [
+                "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",
+            ]
+        )
+    }
+
+    fileprivate static func shareDeadLettersWait(
+        _ group: String,
+        _ partition: Partition,
+        _ reason: String,
+        _ unlogged: Int,
+        _ logger: Logger
+    ) {
+        logger.warning(
+            """
+            Dead letters of share group \(group.debugDescription) from \
+            \(partition.topic)-\(partition.id) are not written yet, and are tried again: \
+            \(reason)\(more(unlogged))
+            """,
+            metadata: [
+                "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",
+            ]
+        )
+    }
+}

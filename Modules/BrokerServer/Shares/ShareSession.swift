@@ -1,0 +1,90 @@
+import Model
+import RecordBatch
+import Synchronization
+
+/// A partition as share consumers name it.
+struct SharePlace: Hashable, Sendable {
+    let topic: UniqueID
+    let partition: Int32
+}
+
+/// The partitions from which a member of a share group fetches at this broker.
+///
+/// It belongs to its connection, which has one at most, and ends with it. The member's locks do
+/// not: it may still be working on the records.
+///
+/// - Thread: the event loop of the connection.
+/// - Invariant: its partitions count towards the same limit as those of fetch sessions.
+final class ShareSession {
+    let group: String
+    /// The member, as a hash of its id.
+    let holder: UInt64
+    private(set) var places: [SharePlace] = []
+    /// The number of the next request.
+    private(set) var epoch: Int32 = 1
+    private let counts: SharedLimits
+    private let totalMax: Int
+
+    init(group: String, member: String, _ broker: Broker) {
+        self.group = group
+        holder = Self.holder(member)
+        counts = broker.shard.shared.limits
+        totalMax = FetchSession.partitionsMax(of: broker)
+    }
+
+    deinit { counts.sessionPartitions.wrappingSubtract(places.count, ordering: .relaxed) }
+
+    private static func holder(_ member: String) -> UInt64 { xxh64(Array(member.utf8)) }
+
+    /// The session of a request; epoch 0 begins one, and -1 ends it.
+    ///
+    /// - Throws: what the client is told if its session cannot go on.
+    static func find(
+        group: String,
+        member: String,
+        epoch: Int32,
+        _ connection: KafkaConnection
+    ) throws(KafkaError) -> ShareSession {
+        let (service, key) = (connection.broker.shard.shares, ObjectIdentifier(connection))
+        guard epoch != 0 else {
+            let session = ShareSession(group: group, member: member, connection.broker)
+            service.sessions[key] = session
+            return session
+        }
+        guard let session = service.sessions[key], session.group == group,
+            session.holder == holder(member)
+        else { throw .shareSessionNotFound }
+        if epoch == -1 {
+            service.sessions[key] = nil
+        } else {
+            guard epoch == session.epoch else { throw .invalidShareSessionEpoch }
+            session.epoch = epoch == .max ? 1 : epoch + 1
+        }
+        return session
+    }
+
+    /// Adds partitions and then takes others out; false if there is no room for so many.
+    func change(adding added: [SharePlace], forgetting forgotten: [SharePlace]) -> Bool {
+        guard !added.isEmpty || !forgotten.isEmpty else { return true }
+        var seen = Set(forgotten)
+        let new = (places + added).filter { seen.insert($0).inserted }
+        let more = new.count - places.count
+        let total = counts.sessionPartitions.wrappingAdd(more, ordering: .relaxed).newValue
+        guard more <= 0 || (total <= totalMax && new.count <= FetchSession.partitionsMax) else {
+            counts.sessionPartitions.wrappingSubtract(more, ordering: .relaxed)
+            return false
+        }
+        places = new
+        return true
+    }
+
+    /// Puts the partitions of a shard behind all others, and last the one that has given records.
+    ///
+    /// So all have their turn where one of them could fill every answer.
+    func putLast(_ visited: [SharePlace], after last: SharePlace) {
+        guard places.count > 1, let index = visited.firstIndex(of: last) else { return }
+        let (moved, known) = (Set(visited), Set(places))
+        let turned = visited[(index + 1)...] + visited[...index]
+        places = places.filter { !moved.contains($0) } + turned.filter(known.contains)
+    }
+}

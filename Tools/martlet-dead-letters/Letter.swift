@@ -1,0 +1,221 @@
+import ArgumentParser
+import FoundationEssentials
+import KafkaClient
+import Model
+import RecordBatch
+import Synchronization
+import ToolSupport
+
+/// Where a dead letter is in its topic, as it is typed: `0@17`.
+struct LetterPlace: Sendable, CustomStringConvertible {
+    let partition: Int32
+    let offset: Int64
+
+    static func parse(_ text: String) throws -> LetterPlace {
+        let parts = text.split(separator: "@", omittingEmptySubsequences: false)
+        guard parts.count == 2, let partition = Int32(parts[0]), let offset = Int64(parts[1]),
+            partition >= 0, (0..<Int64.max).contains(offset)
+        else { throw ValidationError("'\(text)' is not PARTITION@OFFSET, as in 0@17") }
+        return LetterPlace(partition: partition, offset: offset)
+    }
+
+    var description: String { "\(partition)@\(offset)" }
+}
+
+/// A record of a dead letter topic that says where it comes from.
+struct Letter: Sendable {
+    let place: LetterPlace
+    let record: FetchedRecord
+    let history: DeadLetter
+
+    /// Where the message was: `orders/0@17`.
+    var origin: String {
+        "\(printable(history.topic))/\(history.partition)\(history.offset.map { "@\($0)" } ?? "")"
+    }
+
+    /// When it became a dead letter.
+    var time: String { Self.time(record.timestamp) }
+
+    static func time(_ milliseconds: Int64) -> String {
+        (0..<1 << 48).contains(milliseconds) ? JournalClock.full(milliseconds * 1_000) : "-"
+    }
+}
+
+/// A text that producers have chosen, without what would steer a terminal.
+func printable(_ text: String) -> String {
+    text.unicodeScalars.map {
+        $0.properties.generalCategory == .control ? $0.escaped(asASCII: true) : String($0)
+    }.joined()
+}
+
+/// What `--json` prints of a dead letter; its content only where it is shown.
+struct LetterJSON: Encodable {
+    /// Bytes: as a text if they are UTF-8, else in Base64.
+    struct Content: Encodable {
+        var text: String?
+        var base64: String?
+
+        init(_ bytes: [UInt8]) {
+            text = String(validating: bytes, as: UTF8.self)
+            if text == nil { base64 = Data(bytes).base64EncodedString() }
+        }
+    }
+
+    struct Header: Encodable {
+        let name: String
+        let value: Content?
+    }
+
+    let partition: Int32
+    let offset: Int64
+    let timestamp: Int64
+    let reason: String
+    let deliveries: Int
+    let group: String?
+    let sourceTopic: String
+    let sourcePartition: Int32
+    let sourceOffset: Int64?
+    let sourceTimestamp: Int64
+    var key: Content?
+    var value: Content?
+    var headers: [Header]?
+
+    init(_ letter: Letter, withContent: Bool = false) {
+        let (history, record) = (letter.history, letter.record)
+        (partition, offset, timestamp) = (letter.place.partition, record.offset, record.timestamp)
+        (reason, deliveries, group) = (history.reason, history.deliveries, history.group)
+        (sourceTopic, sourcePartition) = (history.topic, history.partition)
+        (sourceOffset, sourceTimestamp) = (history.offset, history.timestamp)
+        guard withContent else { return }
+        (key, value) = (record.key.map(Content.init), record.value.map(Content.init))
+        headers = record.headers.map {
+            Header(name: String(decoding: $0.key, as: UTF8.self), value: $0.value.map(Content.init))
+        }
+    }
+}
+
+/// A dead letter topic, which is read a part at a time.
+struct LetterTopic {
+    let name: String
+    let client: ClusterClient
+
+    /// The consumer group whose offsets say how far `retry --all` has come.
+    static let group = "martlet-dead-letters"
+
+    /// The offsets of each partition, up to its present end.
+    ///
+    /// - Parameter withRetried: whether to begin before what `retry --all` has sent back.
+    func ranges(withRetried: Bool) async throws -> [(partition: Int32, offsets: Range<Int64>)] {
+        let names = try await client.describe(topic: name).partitions.map {
+            PartitionName(name, $0.id)
+        }
+        let retried = withRetried ? [:] : try await client.offsets(ofGroup: Self.group)
+        let starts = try await client.offsets(of: names, at: .earliest)
+        let ends = try await client.offsets(of: names, at: .latest)
+        return names.map { name in
+            let end = ends[name] ?? 0
+            let start = max(starts[name] ?? 0, retried[name]?.offset ?? 0)
+            return (name.partition, min(start, end)..<end)
+        }
+    }
+
+    /// Hands over the letters at some offsets in parts, each with the offset behind it.
+    ///
+    /// Records that are no dead letters are left out.
+    func read(
+        _ offsets: Range<Int64>,
+        of partition: Int32,
+        take: ([Letter], _ next: Int64) async throws -> Void
+    ) async throws {
+        var next = offsets.lowerBound
+        while next < offsets.upperBound {
+            let part = LetterPart(next..<offsets.upperBound)
+            let start = [(PartitionName(name, partition), next)]
+            let consumer = await Consumer(client, from: start) { part.take($0) }
+            for await _ in part.end {}
+            await consumer.stop()
+            let (letters, behind) = try part.result.get()
+            next = behind
+            try await take(letters, next)
+        }
+    }
+
+    /// The letter at one place.
+    func letter(at place: LetterPlace) async throws -> Letter {
+        let range = try await ranges(withRetried: true).first { $0.partition == place.partition }
+        var found: Letter?
+        if range?.offsets.contains(place.offset) == true {
+            try await read(place.offset..<place.offset + 1, of: place.partition) { letters, _ in
+                found = letters.first
+            }
+        }
+        guard let found else {
+            throw ToolFailure(
+                .refused,
+                "'\(name)' has no dead letter \(place)",
+                advice: "`martlet dead-letters list \(name) --all` shows which ones it has"
+            )
+        }
+        return found
+    }
+}
+
+/// Gathers what a consumer brings, until that is enough for one part.
+///
+/// - Thread: `take` on the client's event loop.
+private final class LetterPart: Sendable {
+    private struct State {
+        var letters: [Letter] = []
+        var next: Int64
+        var bytes = 0
+        var failure: KafkaClientError?
+        var isDone = false
+    }
+
+    private static let bytesMax = 1 << 20
+    /// Has no elements, and ends when the part is whole.
+    let end: AsyncStream<Void>
+    private let signal: AsyncStream<Void>.Continuation
+    private let offsets: Range<Int64>
+    private let state: Mutex<State>
+
+    init(_ offsets: Range<Int64>) {
+        self.offsets = offsets
+        state = Mutex(State(next: offsets.lowerBound))
+        (end, signal) = AsyncStream.makeStream()
+    }
+
+    var result: Result<([Letter], Int64), KafkaClientError> {
+        state.withLock { state in
+            state.failure.map { .failure($0) } ?? .success((state.letters, state.next))
+        }
+    }
+
+    func take(_ event: ConsumerEvent) {
+        state.withLock { state in
+            guard !state.isDone else { return }
+            switch event {
+            case .failed(_, let error): state.failure = error
+            case .end: state.next = offsets.upperBound
+            case .batch(let batch):
+                do throws(KafkaClientError) { try add(batch, to: &state) } catch {
+                    state.failure = error
+                }
+            }
+            state.isDone =
+                state.failure != nil || state.next == offsets.upperBound
+                || state.bytes >= Self.bytesMax
+            if state.isDone { signal.finish() }
+        }
+    }
+
+    private func add(_ batch: FetchedBatch, to state: inout State) throws(KafkaClientError) {
+        for record in try batch.records() where offsets.contains(record.offset) {
+            state.bytes += 256 + (record.value?.count ?? 0)
+            guard let history = DeadLetter(record.headers) else { continue }
+            let place = LetterPlace(partition: batch.partition.partition, offset: record.offset)
+            state.letters.append(Letter(place: place, record: record, history: history))
+        }
+        state.next = min(offsets.upperBound, batch.header.lastOffset.rawValue + 1)
+    }
+}
