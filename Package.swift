@@ -15,7 +15,8 @@ let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(confi
 
 /// The modules that are not on the way of a record.
 let coldModules: Set = [
-    "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly",
+    "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
+    "ClusterView",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -125,6 +126,7 @@ let modules: [Target] = [
     // Floor 0, words: values only, standard library only.
     module("Model"),
     module("Raft", ["Model"]),
+    module("Wording"),
 
     // Floor 1, pure: no clock, socket, file or randomness except passed in.
     clibrary("CISAL", pkgConfig: "libisal", apt: "libisal-dev"),
@@ -181,6 +183,7 @@ let modules: [Target] = [
     ),
 
     module("JournalHistory", ["Systemd"]),
+    module("ActivityLog", ["Cryptography", "Disk", "RecordBatch", "Systemd", nioCore, deque]),
 
     // Floor 4, hosts: the pure core meets disk, clock and wire.
     module(
@@ -192,6 +195,14 @@ let modules: [Target] = [
         [
             "Model", "Raft", "RaftLog", "RaftHost", "RecordBatch", "InterBroker",
             "InterBrokerProtocol", nioCore, nioPosix, logging, metrics,
+        ]
+    ),
+    // What a client can find out of a cluster, for people.
+    module(
+        "ClusterView",
+        [
+            "ActivityLog", "JournalHistory", "KafkaClient", "KafkaProtocol", "Metadata", "Model",
+            "Systemd", "Wording", nioCore,
         ]
     ),
 
@@ -209,7 +220,8 @@ let modules: [Target] = [
         [
             "Model", "Metadata", "KafkaProtocol", "RecordBatch", "Compression", "Compaction",
             "Disk", "Raft", "RaftLog", "RaftHost", "InterBroker", "InterBrokerProtocol", "Systemd",
-            "Telemetry", "Security", "TLS", "Patterns", nioCore, nioPosix, logging, deque,
+            "Telemetry", "Security", "TLS", "Patterns", "ActivityLog", nioCore, nioPosix, logging,
+            deque,
         ]
     ),
     module("Console", ["Model", "Telemetry", "TLS", nioCore, nioPosix, nioHTTP1]),
@@ -219,8 +231,8 @@ let modules: [Target] = [
         "DaemonAssembly",
         [
             "Console", "Daemon", "Disk", "InterBroker", "InterBrokerProtocol", "Model", "RaftHost",
-            "RaftLog", "RaftTransport", "Settings", "Systemd", "TLS", "Telemetry", nioCore,
-            nioPosix, logging,
+            "RaftLog", "RaftTransport", "Settings", "Systemd", "TLS", "Telemetry", "ActivityLog",
+            nioCore, nioPosix, logging,
         ]
     ),
 
@@ -230,7 +242,7 @@ let modules: [Target] = [
         [
             "BrokerServer", "Console", "Daemon", "DaemonAssembly", "Disk", "InterBroker",
             "InterBrokerProtocol", "Metadata", "Model", "RaftHost", "RaftLog", "RaftTransport",
-            "Settings", "Systemd", nioCore, lifecycle,
+            "Settings", "Systemd", "ActivityLog", nioCore, lifecycle,
         ]
     ),
     module(
@@ -238,7 +250,7 @@ let modules: [Target] = [
         [
             "Controller", "Console", "Daemon", "DaemonAssembly", "InterBroker",
             "InterBrokerProtocol", "Metadata", "Model", "Raft", "RaftHost", "RaftLog",
-            "RaftTransport", "Settings", nioCore, lifecycle,
+            "RaftTransport", "Settings", "ActivityLog", nioCore, lifecycle,
         ]
     ),
 ]
@@ -255,7 +267,7 @@ let tools: [Target] = [
         name: "ToolSupport",
         dependencies: [
             "Model", "KafkaProtocol", "Compression", "KafkaClient", "JournalHistory", "Settings",
-            "TLS", nioCore, arguments,
+            "TLS", "Wording", nioCore, arguments,
         ],
         path: "Tools/ToolSupport",
         swiftSettings: unoptimised
@@ -268,8 +280,8 @@ let tools: [Target] = [
         [
             "ToolSupport", "AclVerb", "AuditVerb", "BackupVerb", "BenchVerb", "CertVerb",
             "ClusterVerb", "ConsumeVerb", "DeadLettersVerb", "GroupVerb", "LogVerb", "MetricsVerb",
-            "MirrorVerb",
-            "ProduceVerb", "RestoreVerb", "TopicVerb", "TxnVerb", "UserVerb", "WhyVerb",
+            "MirrorVerb", "ProduceVerb", "RestoreVerb", "TopVerb", "TopicVerb", "TxnVerb",
+            "UserVerb", "WhyVerb",
         ]
     ),
 ]
@@ -287,9 +299,10 @@ let verbs: [Target] = [
         "cluster",
         [
             "KafkaClient", "BrokerServer", "Controller", "Disk", "JournalHistory", "Metadata",
-            "Model", "Settings",
+            "Model", "Settings", "ClusterView",
         ]
     ),
+    verb("top", ["ClusterView", "KafkaClient"]),
     verb("why", ["JournalHistory", "Model"]),
     verb(
         "log",
@@ -325,6 +338,10 @@ let testTargets: [Target] = [
     tests("InterBrokerProtocol", ["Model", "Captures", nioCore]),
     tests("Systemd", [logging], exclude: ["lab"]),
     tests("JournalHistory", ["Systemd"]),
+    tests("Wording"),
+    tests("ActivityLog", ["Disk", "Systemd", logging]),
+    tests("ClusterView", ["ActivityLog", "KafkaClient", "KafkaProtocol", "Model", "Systemd"]),
+    tests("TopVerb", ["ClusterView"]),
     tests("Disk"),
     tests("Backup", ["Model", "Disk", "RecordBatch"]),
     tests("Compression", exclude: ["make_streams.py"]),
@@ -384,6 +401,7 @@ let testTargets: [Target] = [
             "Model", "Metadata", "KafkaProtocol", "RecordBatch", "Compression", "Disk", "Raft",
             "RaftLog", "RaftHost", "InterBroker", "InterBrokerProtocol", "Systemd", "Telemetry",
             "LogCapture", "Captures", "AllocationCounter", "Certificates", "Security", "TLS",
+            "ActivityLog",
             nioCore, nioPosix, nioEmbedded, logging, deque,
         ]
     ),

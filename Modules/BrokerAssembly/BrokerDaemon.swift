@@ -1,3 +1,4 @@
+import ActivityLog
 import BrokerServer
 import Console
 public import Daemon
@@ -29,6 +30,8 @@ public final class BrokerDaemon: Sendable {
     let failedDirectories = Mutex<[String]>([])
     /// Those that had failed before, and that this start has left out.
     let leftOut = Mutex<[KnownDirectory]>([])
+    /// The files of the history, once the data directory is open.
+    let historyStore = Mutex<HistoryStore?>(nil)
 
     var settings: BrokerSettings { common.settings }
     /// The event loops that partitions belong to.
@@ -64,12 +67,15 @@ public final class BrokerDaemon: Sendable {
 
     /// Starts the services from top to bottom, and stops them from bottom to top.
     public func run(_ services: [DaemonService]) async -> ExitStatus {
-        await common.run(
+        let exitStatus = await common.run(
             services,
             status: { self.status.withLock { $0.line } },
             stopObstacle: stopObstacle,
             takeTokenKeys: takeTokenKeys
         )
+        // Only now the daemon has logged why it ends.
+        await historyStore.withLock { $0 }?.close()
+        return exitStatus
     }
 
     // MARK: Health

@@ -77,6 +77,8 @@ public final class Broker {
     private(set) lazy var longRequests = LongRequests(self)
     /// Brokers of which the clients of a listener are not told.
     private var listenerGaps = ListenerGaps()
+    /// Keeps the history of this broker; only on the first shard, once it is started.
+    var recorder: ActivityRecorder?
     /// Lines about what clients ask for in vain.
     var clientLines = LineBudget<ApiKey>()
 
@@ -216,6 +218,7 @@ public final class Broker {
         markers.tick(at: now)
         clients.tick(ticks, at: now)
         longRequests.tick()
+        recorder?.tick(at: now)
         guard ticks % 100 == 0, others.number == 0 else { return }
         for gap in listenerGaps.look(at: metadata.cluster, options.listenerNames) {
             BrokerLogLines.listenerMissing(gap.listener, at: gap.broker, logger)

@@ -145,7 +145,7 @@ enum LogLines {
     static func brokerStopped(_ broker: BrokerID, _ logger: Logger) {
         logger.info(
             "Broker \(broker) has stopped",
-            metadata: ["MARTLET_PEER": "broker \(broker)"]
+            metadata: id(.brokerStopped).with("MARTLET_PEER", "broker \(broker)")
         )
     }
 

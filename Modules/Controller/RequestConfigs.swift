@@ -5,11 +5,14 @@ public import Model
 /// Every request that the controller's peer listener answers, except Raft streams.
 ///
 /// Raft streams need the module RaftTransport, so controllerd adds their row.
+///
+/// - Parameter events: the events that this daemon has logged since a time, for brokers to keep.
 public func requestConfigs(
     id: ControllerID,
     directoryID: DirectoryID,
     controller: ClusterController,
-    store: MetadataStore
+    store: MetadataStore,
+    events: @escaping @Sendable (Int64) -> [String] = { _ in [] }
 ) -> [RequestConfig] {
     [
         RequestConfig(
@@ -45,6 +48,12 @@ public func requestConfigs(
                 context.header.senderID
             )
         },
+        RequestConfig(.describeChanges, .controller) {
+            (request: ControllerDescribeChangesRequest) async throws(Refusal) in
+            var page = try await controller.describeChanges(request)
+            page.events = request.eventsSince.map(events)
+            return page
+        },
     ] + topicRequests(controller) + clusterRequests(controller)
 }
 
@@ -76,6 +85,5 @@ private func clusterRequests(_ controller: ClusterController) -> [RequestConfig]
         RequestConfig(.alterClientQuotas, .metadataWrite, controller.alterClientQuotas),
         RequestConfig(.alterAccessRules, .metadataWrite, controller.alterAccessRules),
         RequestConfig(.alterUsers, .metadataWrite, controller.alterUsers),
-        RequestConfig(.describeChanges, .controller, controller.describeChanges),
     ]
 }

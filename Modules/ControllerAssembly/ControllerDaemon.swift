@@ -1,3 +1,4 @@
+import ActivityLog
 import Controller
 public import Daemon
 import DaemonAssembly
@@ -187,7 +188,8 @@ public final class ControllerDaemon: Sendable {
             id: settings.controllerID,
             directoryID: parts.raft.directory.directoryID,
             controller: parts.controller,
-            store: store
+            store: store,
+            events: common.events.texts
         )
         let checks = PeerChecks(
             allowList: access.allowList,

@@ -1,3 +1,4 @@
+public import ActivityLog
 public import Console
 public import Daemon
 public import Disk
@@ -27,6 +28,8 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
     public let session: SessionID
     /// Where log lines go.
     public let logger: Logger
+    /// The logged events that a time line shows.
+    public let events: EventLog
     /// The event loops.
     public let group: any EventLoopGroup
     /// The same, in the order of the shards: other daemons are heard on the first one.
@@ -77,6 +80,9 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         var random = SystemRandomNumberGenerator()
         session = SessionID(using: &random)
         logger = Logger(label: "martlet.\(start.name)")
+        let source = "\(role == .broker ? "broker" : "controller") \(id)"
+        events = EventLog(source: source, run: Int64.random(in: 1...Int64.max))
+        start.pipeline.observe(events.note)
         certificates = CertificateWatch(logger: logger)
         files = DaemonDisk.files(at: settings.dataDirectory, settings.log)
     }

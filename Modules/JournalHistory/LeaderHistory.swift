@@ -75,6 +75,25 @@ public struct LeaderHistory: Sendable {
         withoutJournal = named.subtracting(nodes.known).sorted()
     }
 
+    /// Why a broker began to lead a partition, also where the earlier leader's own election is not
+    /// among the entries; nil if the entry names no earlier leader.
+    public static func cause(of elected: JournalEntry, among entries: [JournalEntry]) -> String? {
+        let nodes = NodeJournals(
+            of: .partition(topic: "", number: 0),
+            in: entries.sorted { $0.time < $1.time }
+        )
+        guard let node = nodes.node(of: elected),
+            let former = elected.number("MARTLET_FORMER_LEADER").flatMap({ Int32(exactly: $0) }),
+            let longAgo = JournalEntry(fields: ["__REALTIME_TIMESTAMP": "0"])
+        else { return nil }
+        return MoveCause(
+            from: Leader(node: former, term: 0, entry: longAgo),
+            to: Leader(node: node, term: 1, entry: elected),
+            group: elected.group ?? 0,
+            nodes: nodes
+        ).move.cause
+    }
+
     private static func group(of subject: Subject, in entries: [JournalEntry]) -> UInt64? {
         guard case .partition(let topic, let number) = subject else { return 1 }
         return entries.lazy.filter {

@@ -244,7 +244,9 @@ struct MoveCause {
     private var lost: JournalEntry? {
         guard let from else { return nil }
         let end = max(from.entry.time, to.entry.time + Self.lookAhead)
-        return nodes.entries(of: from.node, from.entry.time...end).first {
+        // Without the start of its term, only what is near the change can belong to it.
+        let start = from.term == 0 ? max(0, to.entry.time - Self.lookAhead) : from.entry.time
+        return nodes.entries(of: from.node, start...end).first {
             $0.isEvent(.leaderLost) && $0.group == group
         }
     }

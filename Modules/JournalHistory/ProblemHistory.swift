@@ -42,7 +42,7 @@ public struct ProblemHistory: Sendable {
         case .brokerAway(let broker):
             // The controllers tell of it, and so does its own journal.
             if entry.fields["MARTLET_PEER"] == "broker \(broker)",
-                let told = judge([.brokerOffline], [.brokerOnline])
+                let told = judge([.brokerOffline, .brokerStopped], [.brokerOnline])
             {
                 return told
             }

@@ -42,11 +42,14 @@ public struct ChangeList: Equatable, Sendable {
 extension ClusterClient {
     /// Who has changed what since a time; milliseconds since 1970.
     ///
+    /// - Parameter version: the changes up to this one are left out.
     /// - Throws: `unsupported` if the broker is of a release that does not tell it.
-    public func changes(since: Int64) async throws(KafkaClientError) -> ChangeList {
+    public func changes(since: Int64, after version: Int64 = 0) async throws(KafkaClientError)
+        -> ChangeList
+    {
         var list = ChangeList()
         var request = DescribeChangesRequest()
-        request.since = since
+        (request.since, request.afterVersion) = (since, version)
         while true {
             let page: DescribeChangesResponse = try await askQuorum(.describeChanges, request) {
                 ($0.errorCode, $0.errorMessage)

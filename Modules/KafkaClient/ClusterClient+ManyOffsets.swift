@@ -61,14 +61,16 @@ extension ClusterClient {
         }
     }
 
-    private func ask(
+    func ask(
         _ address: Address,
         _ partitions: [PartitionName],
-        at timestamp: Int64
+        at timestamp: Int64,
+        readsCommitted: Bool = false
     ) async throws(KafkaClientError) -> [PartitionName: Int64] {
         typealias Topic = ListOffsetsRequest.ListOffsetsTopic
         var request = ListOffsetsRequest()
         request.replicaId = -1
+        request.isolationLevel = readsCommitted ? 1 : 0
         request.topics = Self.byTopic(partitions).map { name, partitions in
             var topic = Topic()
             topic.name = name

@@ -164,7 +164,8 @@ extension ClusterClient {
         return addresses
     }
 
-    private func ask<Request: KafkaMessage, Response: KafkaMessage>(
+    /// Asks the broker at an address, once and without much patience.
+    func ask<Request: KafkaMessage, Response: KafkaMessage>(
         _ address: Address,
         _ api: ApiKey,
         _ request: Request
@@ -174,7 +175,8 @@ extension ClusterClient {
                 switch result {
                 case .failure(let error): done(.failure(error))
                 case .success(let connection):
-                    core.call(api, request, over: connection, timeout: .seconds(5), done)
+                    let timeout = min(.seconds(5), core.options.requestTimeout)
+                    core.call(api, request, over: connection, timeout: timeout, done)
                 }
             }
         }

@@ -66,6 +66,8 @@ public enum ApiKey: Int16, Sendable, CaseIterable {
     case scrubTopic = 10000
     case balanceCluster = 10001
     case describeChanges = 10002
+    case describeActivity = 10010
+    case describeEvents = 10011
 }
 
 /// Which versions of the APIs Martlet speaks: Kafka 4.0's row, less what is absent.
@@ -155,6 +157,8 @@ public enum KafkaVersions {
         case .scrubTopic: ScrubTopicRequest.versions
         case .balanceCluster: BalanceClusterRequest.versions
         case .describeChanges: DescribeChangesRequest.versions
+        case .describeActivity: DescribeActivityRequest.versions
+        case .describeEvents: DescribeEventsRequest.versions
         }
     }
 
@@ -184,6 +188,7 @@ public enum KafkaVersions {
             .describeTopicPartitions, .describeTransactions, .listTransactions, .addRaftVoter,
             .removeRaftVoter, .scrubTopic, .balanceCluster, .describeChanges:
             0
+        case .describeActivity, .describeEvents: 0
         case .consumerGroupHeartbeat, .consumerGroupDescribe, .shareGroupHeartbeat,
             .shareGroupDescribe, .shareFetch, .shareAcknowledge, .describeShareGroupOffsets,
             .alterShareGroupOffsets, .deleteShareGroupOffsets:

@@ -55,7 +55,7 @@ public struct LogEntry: Equatable, Sendable {
     }
 
     /// syslog's number: 7 debug, 6 info, 5 notice, 4 warning, 3 error, 2 critical.
-    var priority: Int {
+    public var priority: Int {
         switch level {
         case .trace, .debug: 7
         case .info: 6
@@ -67,7 +67,7 @@ public struct LogEntry: Equatable, Sendable {
     }
 
     /// The value of a field, by its name in the journal.
-    func value(of name: String) -> String? { fields.first { $0.name == name }?.value }
+    public func value(of name: String) -> String? { fields.first { $0.name == name }?.value }
 
     private static func field(_ key: String, _ value: String) -> Field {
         let value = cut(value)

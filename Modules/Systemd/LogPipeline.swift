@@ -60,6 +60,7 @@ public final class LogPipeline: Sendable {
     private let levelPosition: Atomic<Int>
     private let entriesMax: Int
     private let auditEntriesMax: Int
+    private let observer = Mutex<(@Sendable (LogEntry) -> Void)?>(nil)
 
     /// Starts the logger thread.
     public convenience init(sink: any LogSink, level: Logger.Level = .info) {
@@ -98,8 +99,16 @@ public final class LogPipeline: Sendable {
         Logger.Level.allCases.firstIndex(of: level) ?? 0
     }
 
+    /// Shows every entry to a function, also those that are then left out or dropped.
+    ///
+    /// - Thread: `observe` runs on the thread that logs; it must not block, and must not log.
+    public func observe(_ observe: @escaping @Sendable (LogEntry) -> Void) {
+        observer.withLock { $0 = observe }
+    }
+
     /// Queues an entry, or drops and counts it.
     public func append(_ entry: LogEntry) {
+        observer.withLock { $0 }?(entry)
         let event = AuditEvent { entry.value(of: $0) }
         let isFirst = queue.withLock { queue in
             let report = queue.nextReport

@@ -55,6 +55,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let brokerOnline = MessageID("7610121539d84c2d89061d1839ab5517")
     /// A broker is silent and counts as offline.
     public static let brokerOffline = MessageID("89fec2d6d54d4f9dbd1ff805a2bab7a7")
+    /// A broker has told the controllers that it stops.
+    public static let brokerStopped = MessageID("6d0b7c52a3e94f1e8a47c19be2f05d38")
     /// The controllers do not take a broker into the cluster.
     public static let brokerRefused = MessageID("424feaaa28d2443cb7b180de96d0fc72")
     /// A topic was created.
@@ -148,7 +150,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         settingsRefused, settingsReloaded, storageFailed, progressStalled, progressResumed,
         logEntriesDropped, logEntriesSuppressed, auditLinesLost, clusterCreated, clusterMismatch,
         featureLevelRaised, controllerElected, controllerNotAdded, controllerAdded,
-        controllerRemoved, brokerOnline, brokerOffline, brokerRefused, topicCreated, topicGrows,
+        controllerRemoved, brokerOnline, brokerOffline, brokerStopped, brokerRefused,
+        topicCreated, topicGrows,
         topicDeleted, topicAltered, settingChanged, quotaChanged, userChanged, accessRulesChanged,
         loginRefused, accessDenied, raftGroupsStarting, raftGroupsStopping, raftGroupStarted,
         raftGroupStopped,

@@ -73,7 +73,7 @@ public final class HistogramMetric: TimerHandler, RecorderHandler, Sendable {
     }
 
     /// What the histogram holds now, in the shown unit, buckets cumulated as Prometheus wants them.
-    var snapshot: (cumulated: [(bound: Double, count: UInt64)], count: UInt64, sum: Double) {
+    public var snapshot: (cumulated: [(bound: Double, count: UInt64)], count: UInt64, sum: Double) {
         var rows: [(bound: Double, count: UInt64)] = []
         var running: UInt64 = 0
         for position in 0...Self.boundCount {

@@ -180,7 +180,7 @@ package enum Samples {
                 )
             ]
         ),
-        ControllerDescribeChangesRequest(after: 7, since: 1_700_000_000_000),
+        ControllerDescribeChangesRequest(after: 7, since: 1_700_000_000_000, eventsSince: 5),
         VerifyTransactionsRequest(partitions: [
             VerifiedPartition(
                 transactionalID: "x",

@@ -24,6 +24,8 @@ struct OracleTests {
     private static let absent: Set<String> = [
         "ScrubTopicRequest", "ScrubTopicResponse", "BalanceClusterRequest",
         "BalanceClusterResponse", "DescribeChangesRequest", "DescribeChangesResponse",
+        "DescribeActivityRequest", "DescribeActivityResponse", "DescribeEventsRequest",
+        "DescribeEventsResponse",
         "OffsetCommitKey", "OffsetCommitValue", "GroupMetadataKey", "GroupMetadataValue",
         "TransactionLogKey", "TransactionLogValue",
         "ConsumerGroupMetadataValue",

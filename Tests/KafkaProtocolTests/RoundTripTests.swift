@@ -67,6 +67,8 @@ import Testing
         ShareGroupMemberMetadataValue.self,
         ShareGroupCurrentMemberAssignmentValue.self,
         ShareGroupStatePartitionMetadataValue.self,
+        DescribeActivityRequest.self, DescribeActivityResponse.self,
+        DescribeEventsRequest.self, DescribeEventsResponse.self,
         OffsetForLeaderEpochRequest.self, OffsetForLeaderEpochResponse.self,
         DescribeLogDirsRequest.self, DescribeLogDirsResponse.self,
         DescribeProducersRequest.self, DescribeProducersResponse.self,

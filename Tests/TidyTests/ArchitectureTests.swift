@@ -7,14 +7,14 @@ import Testing
 
     /// The floors of the house: arrows only go down, and `Package.swift` holds the arrows.
     static let floors: [String: Int] = [
-        "Model": 0, "Raft": 0,
+        "Model": 0, "Raft": 0, "Wording": 0,
         "CISAL": 1, "RecordBatch": 1, "Metadata": 1, "KafkaProtocol": 1, "InterBrokerProtocol": 1,
         "CSystemd": 2, "Systemd": 2, "Disk": 2, "CZlib": 2, "CSnappy": 2, "CLZ4": 2, "CZstd": 2,
         "Compression": 2, "Telemetry": 2, "CYAML": 2, "Settings": 2, "Security": 2,
         "COpenSSL": 2, "Cryptography": 2, "Certificates": 2, "TLS": 2, "CPCRE2": 2, "Patterns": 2,
         "RaftLog": 3, "Compaction": 3, "InterBroker": 3, "KafkaClient": 3, "Backup": 3, "Daemon": 3,
-        "JournalHistory": 3,
-        "RaftHost": 4, "RaftTransport": 4,
+        "JournalHistory": 3, "ActivityLog": 3,
+        "RaftHost": 4, "RaftTransport": 4, "ClusterView": 4,
         "Controller": 5, "BrokerServer": 5, "Console": 5,
         "DaemonAssembly": 6,
         "BrokerAssembly": 7, "ControllerAssembly": 7,

@@ -122,8 +122,11 @@ public struct ClusterOptions: ParsableArguments {
     ///
     /// While nobody takes a connection, it says so after a second and ends after five, or after
     /// `--timeout`.
+    ///
+    /// - Parameter adjust: has the last word on the client's options.
     public func withClient<T: Sendable>(
         _ clientID: String,
+        adjust: (inout ClientOptions) -> Void = { _ in },
         _ body: (ClusterClient) async throws -> T
     ) async throws -> T {
         var options = ClientOptions()
@@ -140,6 +143,7 @@ public struct ClusterOptions: ParsableArguments {
         )
         let limit = Words.seconds(timeout)
         options.onDelay = { contact.tell("\($0); trying for \(limit) (--timeout)") }
+        adjust(&options)
         let client = ClusterClient(bootstrap: try addresses(), options: options)
         let watch = Task { await contact.watch(client) }
         let result: Result<T, any Error>

@@ -10,6 +10,7 @@ enum Main {
         [
             broker.console,
             DaemonService("log recovery", start: broker.recover, stop: broker.closeLog),
+            DaemonService("history", start: broker.recordHistory),
             broker.peerListener,
             DaemonService(
                 "controllers",

@@ -169,24 +169,6 @@ struct ReplaceController: ToolCommand {
 }
 
 extension Status {
-    /// Who the controllers are, from the first broker that reaches them.
-    static func controllers(
-        _ client: ClusterClient,
-        _ brokers: [BrokerDescription]
-    ) async -> Result<QuorumDescription, KafkaClientError> {
-        var answer = Result<QuorumDescription, KafkaClientError>.failure(.closed)
-        for broker in brokers {
-            do throws(KafkaClientError) {
-                return .success(
-                    try await client.describeControllers(patiently: false, through: broker.address)
-                )
-            } catch {
-                answer = .failure(error)
-            }
-        }
-        return answer
-    }
-
     /// The controllers below each other; one line if nobody can tell.
     static func table(_ controllers: Result<QuorumDescription, KafkaClientError>) -> String {
         let quorum: QuorumDescription

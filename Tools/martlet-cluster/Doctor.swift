@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterView
 import JournalHistory
 import KafkaClient
 import Metadata
@@ -43,8 +44,9 @@ struct Doctor: ToolCommand {
         if findings.contains(where: { $0.problem != nil }) {
             let history = ProblemHistory(entries())
             for place in findings.indices {
-                findings[place].since = findings[place].problem
-                    .flatMap { history.beginning(of: $0) }.map { JournalClock.full($0.time) }
+                let entry = findings[place].problem.flatMap { history.beginning(of: $0) }
+                findings[place].since = entry.map { JournalClock.full($0.time) }
+                findings[place].sinceTime = entry.map { $0.time / 1_000 }
             }
         }
         if output.isJSON(cluster) {
@@ -88,176 +90,4 @@ struct Doctor: ToolCommand {
 private struct DoctorJSON: Encodable {
     var health: HealthJSON
     var findings: [Finding]
-}
-
-/// One thing that is wrong with a cluster.
-struct Finding: Encodable {
-    /// What is wrong, in a sentence.
-    var what: String
-    /// What an operator does about it.
-    var advice: String
-    /// What journals are asked for; nil if they would not know.
-    var problem: ProblemHistory.Problem?
-    /// When it began, if that is known.
-    var since: String?
-
-    enum CodingKeys: String, CodingKey { case what, advice, since }
-
-    /// All that is wrong, the worst first.
-    static func all(_ report: ClusterReport) -> [Finding] {
-        controllers(report) + brokersAway(report) + leaderless(report) + disks(report)
-            + behind(report) + transactions(report) + topics(report) + thin(report)
-    }
-
-    private static func transactions(_ report: ClusterReport) -> [Finding] {
-        report.cluster.brokers.flatMap { $0.condition?.hangingTransactions ?? [] }.map { found in
-            let place = "\(found.partition.topic)/\(found.partition.partition)"
-            let name = found.transactionalID.map { " with the transactional.id \($0)" } ?? ""
-            return Finding(
-                what: "Readers of committed records of \(place) wait at offset \(found.offset): "
-                    + "nobody ends the transaction of producer \(found.producerID)\(name).",
-                advice: "Bring back brokers that are away. If it stays: "
-                    + "martlet txn abort --partition \(place) --start-offset \(found.offset)",
-                problem: .hangingTransaction(
-                    topic: found.partition.topic,
-                    number: found.partition.partition
-                )
-            )
-        }
-    }
-
-    private static func controllers(_ report: ClusterReport) -> [Finding] {
-        let quorum: QuorumDescription
-        switch report.controllers {
-        case .failure(let error):
-            return [
-                Finding(
-                    what: "No controller leads, so that nothing can be changed: \(error)",
-                    advice:
-                        "Start a majority of the controllers; journalctl -u controllerd says more."
-                )
-            ]
-        case .success(let answer): quorum = answer
-        }
-        return quorum.controllers.filter { $0.isVoter && !$0.isActive }.map { away in
-            Finding(
-                what: "Controller \(away.id) is away.",
-                advice: "systemctl start controllerd there. If its disk is lost: "
-                    + "martlet cluster replace-controller \(away.id)"
-            )
-        }
-    }
-
-    private static func brokersAway(_ report: ClusterReport) -> [Finding] {
-        report.brokersAway.map { broker in
-            let copies = report.cluster.topics.flatMap(\.partitions)
-                .count { $0.replicas.contains(broker) }
-            let address = report.addresses[broker].map { " (\($0))" } ?? ""
-            return Finding(
-                what: "Broker \(broker)\(address) is away, with copies of "
-                    + "\(Words.count(copies, "partition")).",
-                advice: "systemctl start brokerd there; journalctl -u brokerd says why it ended. "
-                    + "If it is lost for ever: martlet cluster replace-broker \(broker)",
-                problem: .brokerAway(broker)
-            )
-        }
-    }
-
-    private static func leaderless(_ report: ClusterReport) -> [Finding] {
-        report.leaderless.map { shortage in
-            let away = report.brokersAway.filter(shortage.brokers.contains)
-            let back = away.isEmpty ? "" : "Bring back broker \(Words.list(away)). "
-            return Finding(
-                what: "No leader, neither read nor written: \(shortage.name).",
-                advice: "\(back)If most copies are lost for ever: "
-                    + "martlet topic recover \(shortage.topic)",
-                problem: .noLeader(topic: shortage.topic, number: shortage.partitions[0])
-            )
-        }
-    }
-
-    private static func disks(_ report: ClusterReport) -> [Finding] {
-        report.cluster.brokers.flatMap { broker in
-            var findings: [Finding] = []
-            guard let condition = broker.condition else { return findings }
-            for path in condition.missingDirectories {
-                findings.append(
-                    Finding(
-                        what: "Broker \(broker.id) goes on without its data directory \(path).",
-                        advice: "If its disk is not mounted, mount it. If a new disk is there: "
-                            + "mkdir -p \(path) && touch \(path)/new-disk (as the user of "
-                            + "brokerd). Then restart the broker. Meanwhile its copies are "
-                            + "filled again on other disks."
-                    )
-                )
-            }
-            var disks = ClusterReport.health(condition)
-            disks.missingDirectories = []
-            for remark in disks.diskRemarks {
-                findings.append(
-                    Finding(
-                        what: "Broker \(broker.id): \(remark).",
-                        advice: "Keep less (martlet topic alter NAME --config retention.ms=7d), "
-                            + "move partitions away (martlet cluster balance), or enlarge it.",
-                        problem: .disk(broker: broker.id)
-                    )
-                )
-            }
-            if condition.damagedCopies > 0 {
-                let copies = Words.count(condition.damagedCopies, "copy", plural: "copies")
-                findings.append(
-                    Finding(
-                        what: "Broker \(broker.id) has damaged data in \(copies).",
-                        advice:
-                            "Other copies repair them by themselves. If it comes again, look at "
-                            + "the disk: dmesg; smartctl -a",
-                        problem: .damage(broker: broker.id)
-                    )
-                )
-            }
-            return findings
-        }
-    }
-
-    /// Copies that are behind although their brokers answer; others are those brokers' matter.
-    private static func behind(_ report: ClusterReport) -> [Finding] {
-        let away = report.brokersAway
-        return report.underReplicated.compactMap { shortage in
-            let behind = shortage.brokers.filter { !away.contains($0) }
-            guard !behind.isEmpty else { return nil }
-            return Finding(
-                what: "Copies on broker \(Words.list(behind)) are behind: \(shortage.name).",
-                advice: "They catch up by themselves after a restart. If not, look at the disk and "
-                    + "network of these brokers."
-            )
-        }
-    }
-
-    /// Topics that the next failure stops, or takes.
-    private static func thin(_ report: ClusterReport) -> [Finding] {
-        let brokers = report.cluster.brokers.prefix(ClusterReport.usualCopies).map(\.id)
-        return report.thinTopics.map { topic in
-            let copies = topic.partitions.map(\.replicas.count).min() ?? 0
-            let risk =
-                copies == 1
-                ? "its records are lost with one disk" : "it stops while one broker is away"
-            return Finding(
-                what: "Topic \(topic.name) has only "
-                    + "\(Words.count(copies, "copy", plural: "copies")): \(risk).",
-                advice: "martlet cluster reassign \(topic.name) --to \(Words.list(brokers))"
-            )
-        }
-    }
-
-    private static func topics(_ report: ClusterReport) -> [Finding] {
-        report.cluster.topics.compactMap { topic in
-            guard let remark = topic.refusalOfAcksAll(copiesMin: report.copiesMin[topic.name])
-            else { return nil }
-            let copies = topic.partitions.map(\.replicas.count).min() ?? 1
-            return Finding(
-                what: "Topic \(topic.name) is not writable \(remark).",
-                advice: "martlet topic alter \(topic.name) --config \(minInsyncReplicas)=\(copies)"
-            )
-        }
-    }
 }

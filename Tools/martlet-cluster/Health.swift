@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterView
 import KafkaClient
 import Metadata
 import Model

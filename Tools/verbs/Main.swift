@@ -14,6 +14,7 @@ import MirrorVerb
 import ProduceVerb
 import RestoreVerb
 import ToolSupport
+import TopVerb
 import TopicVerb
 import TxnVerb
 import UserVerb
@@ -27,9 +28,8 @@ import WhyVerb
 enum Main {
     static let verbs = [
         aclVerb, auditVerb, backupVerb, benchVerb, certVerb, clusterVerb, consumeVerb,
-        deadLettersVerb, groupVerb,
-        logVerb, metricsVerb, mirrorVerb, produceVerb, restoreVerb, topicVerb, txnVerb, userVerb,
-        whyVerb,
+        deadLettersVerb, groupVerb, logVerb, metricsVerb, mirrorVerb, produceVerb, restoreVerb,
+        topVerb, topicVerb, txnVerb, userVerb, whyVerb,
     ]
 
     static func main() async {

@@ -1,3 +1,4 @@
+import ActivityLog
 import Compression
 import KafkaProtocol
 import Model
@@ -124,6 +125,7 @@ final class PendingFetch: WaitingFetch {
         for (place, partition) in partitions.enumerated() {
             guard let partition else { continue }
             bytes -= items[place].finish(with: partition, readsCommitted: limits.readsCommitted)
+            partition.traffic.bytesOut &+= Int64(items[place].bytes)
         }
         switch asker {
         case .client(let request, let session):

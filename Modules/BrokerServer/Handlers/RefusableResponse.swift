@@ -12,8 +12,10 @@ extension AddRaftVoterResponse: RefusableResponse {}
 extension AlterPartitionReassignmentsResponse: RefusableResponse {}
 extension BalanceClusterResponse: RefusableResponse {}
 extension DescribeAclsResponse: RefusableResponse {}
+extension DescribeActivityResponse: RefusableResponse {}
 extension DescribeChangesResponse: RefusableResponse {}
 extension DescribeClientQuotasResponse: RefusableResponse {}
+extension DescribeEventsResponse: RefusableResponse {}
 extension DescribeLogDirsResponse: RefusableResponse {}
 extension DescribeQuorumResponse: RefusableResponse {}
 extension DescribeUserScramCredentialsResponse: RefusableResponse {}

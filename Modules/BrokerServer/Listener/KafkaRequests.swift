@@ -380,6 +380,20 @@ enum KafkaRequests {
             hasLongAnswers: true,
             DescribeChangesHandler.handle
         ),
+        KafkaRequestEntry(
+            .describeActivity,
+            needs: [],
+            requestBytesMax: 256 << 10,
+            itemsMax: ActivityHandlers.seriesMax,
+            hasLongAnswers: true,
+            ActivityHandlers.activity
+        ),
+        KafkaRequestEntry(
+            .describeEvents,
+            needs: [.cluster(.describe)],
+            hasLongAnswers: true,
+            ActivityHandlers.events
+        ),
     ]
 
     /// An API whose requests list topics, partitions or groups: of 100,000 with names of 80 bytes.

@@ -1,3 +1,4 @@
+import ActivityLog
 import DequeModule
 import KafkaProtocol
 import Metadata
@@ -41,6 +42,8 @@ public final class Partition {
     private(set) var appliedBytes: UInt64 = 0
     /// The same for what lies before the last stable offset.
     private(set) var stableBytes: UInt64 = 0
+    /// What was written while this replica led, and read from it, since the history's last look.
+    var traffic = Traffic()
     /// The largest batch that a producer may send; the topic's `max.message.bytes`.
     var messageBytesMax = TopicConfigs.defaults.maxMessageBytes
     /// What records must be, as the topic's settings say.
@@ -245,6 +248,10 @@ extension Partition: StateMachine {
             answerDuplicates(of: batch, baseOffset: row.baseOffset.rawValue)
         }
         appliedBytes &+= UInt64(row.length)
+        if isConfirmedLeader {
+            traffic.recordsIn &+= Int64(row.offsetCount)
+            traffic.bytesIn &+= Int64(row.length)
+        }
         stableBytes = max(
             stableBytes,
             producers.transactions.open.first?.bytesBefore ?? appliedBytes

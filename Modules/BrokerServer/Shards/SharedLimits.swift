@@ -1,3 +1,4 @@
+import ActivityLog
 import Synchronization
 
 /// What all event loops of a broker count together, so that its limits do not grow with their
@@ -25,6 +26,8 @@ public final class SharedLimits: Sendable {
     let creations: Mutex<TopicCreations>
     /// What `/metrics` shows of topics and groups.
     let topicMetrics = TopicMetrics()
+    /// What the broker has done, for charts.
+    let history = MetricHistory()
 
     /// Begins to count what the options limit.
     public init(_ options: BrokerOptions) {

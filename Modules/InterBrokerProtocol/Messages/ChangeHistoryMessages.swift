@@ -12,11 +12,20 @@ public struct ControllerDescribeChangesRequest: InterBrokerRequest {
     public var after: MetadataVersion
     /// Older changes are left out; milliseconds since 1970.
     public var since: Int64
+    /// Asks also for the events that the controller has logged since this time.
+    public var eventsSince: Int64?
 
     /// Makes a value from its fields.
-    public init(after: MetadataVersion = 0, since: Int64 = 0) {
+    public init(after: MetadataVersion = 0, since: Int64 = 0, eventsSince: Int64? = nil) {
         self.after = after
         self.since = since
+        self.eventsSince = eventsSince
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case after
+        case since
+        case eventsSince = "events_since"
     }
 }
 
@@ -30,6 +39,9 @@ public struct ControllerDescribeChangesResponse: Codable, Equatable, Sendable {
     public var hasMore: Bool
     /// Changes up to this version may be missing, since they are too old or too many; 0 if none is.
     public var forgotten: MetadataVersion
+    /// The events that were asked for, each as ActivityLog stores it, in Base64; nil from a release
+    /// before 0.9.0.
+    public var events: [String]?
 
     /// Makes a value from its fields.
     public init(
@@ -49,5 +61,6 @@ public struct ControllerDescribeChangesResponse: Codable, Equatable, Sendable {
         case last
         case hasMore = "has_more"
         case forgotten
+        case events
     }
 }

@@ -241,6 +241,8 @@ extension ApiKey {
         case .scrubTopic: (ScrubTopicRequest.self, ScrubTopicResponse.self)
         case .balanceCluster: (BalanceClusterRequest.self, BalanceClusterResponse.self)
         case .describeChanges: (DescribeChangesRequest.self, DescribeChangesResponse.self)
+        case .describeActivity: (DescribeActivityRequest.self, DescribeActivityResponse.self)
+        case .describeEvents: (DescribeEventsRequest.self, DescribeEventsResponse.self)
         }
     }
 }

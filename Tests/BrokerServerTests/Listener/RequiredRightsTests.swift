@@ -11,7 +11,7 @@ import Testing
     /// Who may send it without a right: its answer hides what the client may not see.
     static let open: Set<ApiKey> = [
         .apiVersions, .describeCluster, .listGroups, .listTransactions, .saslHandshake,
-        .saslAuthenticate,
+        .saslAuthenticate, .describeActivity,
     ]
 
     @Test func `no API lacks the rights that it needs`() {

@@ -59,6 +59,8 @@ enum AccessSamples {
         case .removeRaftVoter: RemoveRaftVoterRequest()
         case .balanceCluster: BalanceClusterRequest()
         case .describeChanges: DescribeChangesRequest()
+        case .describeActivity: DescribeActivityRequest()
+        case .describeEvents: DescribeEventsRequest()
         }
     }
 

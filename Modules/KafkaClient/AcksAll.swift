@@ -1,5 +1,3 @@
-public import KafkaClient
-
 /// The setting that says how many copies `acks=all` waits for.
 public let minInsyncReplicas = "min.insync.replicas"
 

@@ -1,56 +1,109 @@
-import KafkaClient
-import Metadata
-import Model
-import ToolSupport
+public import KafkaClient
+public import Metadata
+public import Model
+import Wording
 
-/// What the brokers say of their cluster, for all verbs that judge it.
-struct ClusterReport: Sendable {
+/// What the brokers say of their cluster, for all who judge it.
+public struct ClusterReport: Sendable {
     /// What is wrong with partitions of one topic.
-    struct Shortage {
-        let topic: String
+    public struct Shortage {
+        /// The topic.
+        public let topic: String
         /// Their numbers, in order.
-        let partitions: [Int32]
+        public let partitions: [Int32]
         /// The brokers whose copies are missed, or all that hold copies.
-        let brokers: [Int32]
+        public let brokers: [Int32]
 
         /// `orders: partitions 0-4,7`.
-        var name: String {
+        public var name: String {
             "\(topic): \(partitions.count == 1 ? "partition" : "partitions") "
                 + Words.ranges(partitions)
         }
     }
 
-    let cluster: ClusterDescription
-    let moves: [ReassignmentDescription]
-    let controllers: Result<QuorumDescription, KafkaClientError>
+    /// The brokers that answer, and the topics as their leaders see them.
+    public let cluster: ClusterDescription
+    /// The moves that are under way.
+    public let moves: [ReassignmentDescription]
+    /// The controllers, or why nobody can tell.
+    public let controllers: Result<QuorumDescription, KafkaClientError>
     /// How many copies of each topic `acks=all` waits for.
-    let copiesMin: [String: Int]
+    public let copiesMin: [String: Int]
     /// The brokers that are decommissioned, by number.
-    let leavingBrokers: [Int32]
+    public let leavingBrokers: [Int32]
     /// Where brokers are, as far as known also those that are away.
-    let addresses: [Int32: Address]
+    public let addresses: [Int32: Address]
     /// What lies on which disk; nil if nobody wants to know.
-    var directories: [DirectoryDescription]?
+    public var directories: [DirectoryDescription]?
 
-    /// Asks the brokers; refuses if they do not show all to this user.
-    static func read(_ client: ClusterClient) async throws -> ClusterReport {
-        let cluster = try await client.wholeSurvey()
+    /// The brokers that get a copy of each partition that moves.
+    private let coming: [PartitionName: [Int32]]
+
+    init(
+        cluster: ClusterDescription,
+        moves: [ReassignmentDescription],
+        controllers: Result<QuorumDescription, KafkaClientError>,
+        copiesMin: [String: Int],
+        leavingBrokers: [Int32],
+        addresses: [Int32: Address]
+    ) {
+        (self.cluster, self.moves, self.controllers) = (cluster, moves, controllers)
+        (self.copiesMin, self.leavingBrokers) = (copiesMin, leavingBrokers)
+        self.addresses = addresses
+        coming = Dictionary(moves.map { ($0.partition, $0.adding) }) { first, _ in first }
+    }
+
+    /// Asks the brokers for what a survey does not tell.
+    ///
+    /// - Parameters:
+    ///   - cluster: a survey that hides nothing from this user.
+    ///   - gates: the brokers through which the controllers are asked; nil for all.
+    ///   - earlier: a report whose settings and decommissioned brokers are taken over, since they
+    ///     cost a large cluster the most.
+    public static func read(
+        _ client: ClusterClient,
+        of cluster: ClusterDescription,
+        through gates: [BrokerDescription]? = nil,
+        reusing earlier: ClusterReport? = nil
+    ) async throws(KafkaClientError) -> ClusterReport {
         let moves = try await moves(client)
-        let controllers = await Status.controllers(client, cluster.brokers)
-        // Only the controllers know, and to wait for them twice would take too long.
-        let hasControllers = (try? controllers.get()) != nil
+        let controllers = await controllers(client, gates ?? cluster.brokers)
+        var (copiesMin, leaving) = (earlier?.copiesMin ?? [:], earlier?.leavingBrokers ?? [])
+        if earlier == nil {
+            copiesMin = try await Self.copiesMin(client, cluster.topics)
+            // Only the controllers know, and to wait for them twice would take too long.
+            if case .success = controllers { leaving = await client.leavingBrokers() }
+        }
         return ClusterReport(
             cluster: cluster,
             moves: moves,
             controllers: controllers,
-            copiesMin: try await copiesMin(client, cluster.topics),
-            leavingBrokers: hasControllers ? await client.leavingBrokers() : [],
+            copiesMin: copiesMin,
+            leavingBrokers: leaving,
             addresses: await client.brokerAddresses()
         )
     }
 
+    /// Who the controllers are, from the first broker that reaches them.
+    public static func controllers(
+        _ client: ClusterClient,
+        _ brokers: [BrokerDescription]
+    ) async -> Result<QuorumDescription, KafkaClientError> {
+        var failure = KafkaClientError.timedOut("no broker hears a controller leader")
+        for broker in brokers {
+            do throws(KafkaClientError) {
+                return .success(
+                    try await client.describeControllers(patiently: false, through: broker.address)
+                )
+            } catch {
+                failure = error
+            }
+        }
+        return .failure(failure)
+    }
+
     /// The state of the cluster, as its brokers describe it.
-    var health: ClusterHealth {
+    public var health: ClusterHealth {
         var health = ClusterHealth()
         for topic in cluster.topics {
             for partition in topic.partitions {
@@ -74,7 +127,7 @@ struct ClusterReport: Sendable {
     }
 
     /// The health in one line.
-    var verdict: String {
+    public var verdict: String {
         let (health, topics) = (health, cluster.topics.count { !$0.isInternal })
         let line =
             "\(health.word): \(Words.count(topics, "topic")), "
@@ -85,7 +138,7 @@ struct ClusterReport: Sendable {
 
     /// What the brokers say of their disks and data, where that is not as it should be; in the
     /// words of their own status lines.
-    var remarks: [(broker: Int32, remarks: [String])] {
+    public var remarks: [(broker: Int32, remarks: [String])] {
         cluster.brokers.compactMap { broker in
             var remarks = broker.condition.map(Self.health)?.remarks ?? []
             if let count = broker.condition?.hangingTransactions.count, count > 0 {
@@ -106,12 +159,12 @@ struct ClusterReport: Sendable {
     }
 
     /// Partitions without a leader, by topic, with all brokers that hold copies.
-    var leaderless: [Shortage] {
+    public var leaderless: [Shortage] {
         shortages { $1.leader < 0 ? $1.replicas : [] }
     }
 
     /// Partitions with a leader and too few copies, by topic, with the brokers that are missed.
-    var underReplicated: [Shortage] {
+    public var underReplicated: [Shortage] {
         shortages { $1.leader >= 0 ? missing($0, $1) : [] }
     }
 
@@ -135,25 +188,24 @@ struct ClusterReport: Sendable {
     }
 
     /// The brokers that hold copies and do not answer, by number.
-    var brokersAway: [Int32] {
+    public var brokersAway: [Int32] {
         let holders = Set(cluster.topics.flatMap(\.partitions).flatMap(\.replicas))
         return holders.subtracting(cluster.brokers.map(\.id)).sorted()
     }
 
     /// The brokers whose copies are behind or away; those that are only coming are not missed.
-    private func missing(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
-        let name = PartitionName(topic, partition.id)
-        let adding = moves.first { $0.partition == name }?.adding ?? []
+    func missing(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
+        let adding = coming.isEmpty ? [] : coming[PartitionName(topic, partition.id)] ?? []
         return partition.replicas.filter {
             !partition.inSync.contains($0) && !adding.contains($0)
         }
     }
 
     /// How many copies keep a partition going while one broker is away.
-    static let usualCopies = 3
+    public static let usualCopies = 3
 
     /// The topics with fewer copies than the brokers could hold.
-    var thinTopics: [TopicDescription] {
+    public var thinTopics: [TopicDescription] {
         guard cluster.brokers.count >= Self.usualCopies else { return [] }
         return cluster.topics.filter { topic in
             topic.partitions.contains { $0.replicas.count < Self.usualCopies }
@@ -161,7 +213,9 @@ struct ClusterReport: Sendable {
     }
 
     /// The moves that are under way; none where a broker does not tell.
-    private static func moves(_ client: ClusterClient) async throws -> [ReassignmentDescription] {
+    private static func moves(_ client: ClusterClient) async throws(KafkaClientError)
+        -> [ReassignmentDescription]
+    {
         do throws(KafkaClientError) {
             return try await client.reassignments()
         } catch {
@@ -174,7 +228,7 @@ struct ClusterReport: Sendable {
     private static func copiesMin(
         _ client: ClusterClient,
         _ topics: [TopicDescription]
-    ) async throws -> [String: Int] {
+    ) async throws(KafkaClientError) -> [String: Int] {
         guard !topics.isEmpty else { return [:] }
         let names = topics.map(\.name)
         do throws(KafkaClientError) {
@@ -184,21 +238,5 @@ struct ClusterReport: Sendable {
             if case .unsupported = error { return [:] }
             throw error
         }
-    }
-}
-
-extension ClusterClient {
-    /// Asks every broker for all topics, for a judgement that would be wrong if some were hidden.
-    func wholeSurvey() async throws -> ClusterDescription {
-        let cluster = try await survey()
-        guard !cluster.isPartial else {
-            throw ToolFailure(
-                .hidden,
-                "this user may not see all of the cluster",
-                advice: "Somebody who may can allow it: martlet acl allow USER "
-                    + "--operation describe describe-configs --on cluster '*'"
-            )
-        }
-        return cluster
     }
 }

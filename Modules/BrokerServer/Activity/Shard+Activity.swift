@@ -1,0 +1,63 @@
+import ActivityLog
+import Model
+
+extension Shard {
+    /// How many committed offsets one look adds up; the groups beyond them have no history.
+    private static let notedOffsetsMax = 20_000
+
+    /// What has happened here since the last call, and where partitions and groups stand.
+    func takeActivity() -> ActivityNotes {
+        var notes = ActivityNotes()
+        var logBytes: UInt64 = 0
+        // The partitions of a topic mostly follow each other, and then its name is looked up once.
+        var open: (name: String, isOfClients: Bool, notes: ActivityNotes.Topic)?
+        func close() {
+            guard let topic = open.take(), topic.isOfClients,
+                topic.notes.ends.hasAny || topic.notes.traffic != Traffic()
+            else { return }
+            notes.topics[topic.name] = topic.notes
+        }
+        for partition in table.all {
+            if open?.name != partition.topic {
+                close()
+                let known = notes.topics.removeValue(forKey: partition.topic)
+                open = (partition.topic, partition.holdsClientRecords, known ?? .init())
+            }
+            let bytes =
+                partition.compaction == nil
+                ? partition.history.bytes : partition.storedHistory.bytes
+            logBytes &+= bytes
+            open?.notes.traffic.add(partition.traffic)
+            partition.traffic = Traffic()
+            guard partition.isConfirmedLeader else { continue }
+            open?.notes.bytes &+= Int64(clamping: bytes)
+            open?.notes.ends.add(partition.highWatermark.rawValue, of: partition.id)
+        }
+        close()
+        notes.levels[.logBytes] = Double(logBytes)
+        notes.commits = commits()
+        return notes
+    }
+
+    private func commits() -> [ActivityNotes.Reader: OffsetNotes] {
+        var found: [ActivityNotes.Reader: OffsetNotes] = [:]
+        var room = Self.notedOffsetsMax
+        for part in coordinator.sortedPartitions {
+            guard case .active = part.phase else { continue }
+            for (id, group) in part.store.groups {
+                room -= 1
+                guard room > 0 else { return found }
+                guard id.utf8.count <= TopicMetrics.groupBytesMax else { continue }
+                for (topic, partitions) in group.offsets where partitions.count <= room {
+                    room -= partitions.count
+                    var offsets = OffsetNotes()
+                    for (number, committed) in partitions {
+                        offsets.add(committed.offset, of: number)
+                    }
+                    found[ActivityNotes.Reader(group: id, topic: topic)] = offsets
+                }
+            }
+        }
+        return found
+    }
+}

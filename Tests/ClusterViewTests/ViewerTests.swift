@@ -1,0 +1,118 @@
+import Model
+import Synchronization
+import Testing
+
+@testable import ClusterView
+@testable import KafkaClient
+
+@Suite struct ViewerTests {
+    private let name = PartitionName("t", 0)
+
+    private func configs(_ policy: String, _ age: String, _ bytes: String) -> [ConfigDescription] {
+        [("cleanup.policy", policy), ("retention.ms", age), ("retention.bytes", bytes)].map {
+            ConfigDescription(name: $0, value: $1, isDefault: false)
+        }
+    }
+
+    @Test func `retention is told in words`() {
+        #expect(
+            TopicSetting.retention(configs("delete", "604800000", "1073741824"))
+                == "Records are deleted after 7 days, or when a partition has more than 1.0 GiB."
+        )
+        #expect(
+            TopicSetting.retention(configs("delete", "-1", "-1")) == "Records are kept for ever."
+        )
+        #expect(
+            TopicSetting.retention(configs("compact", "5", "5"))
+                == "The last record of each key is kept."
+        )
+        #expect(TopicSetting(configs("delete", "60000", "-1")[1]).readableValue == "1 minute")
+        #expect(TopicSetting(configs("delete", "60000", "-1")[1]).meaning?.isEmpty == false)
+    }
+
+    @Test func `a group behind the start of the log is warned of`() {
+        var state = GroupState(
+            listed: ListedGroup(name: "g", state: "Empty", protocolType: "", coordinator: 1)
+        )
+        (state.positions, state.starts, state.ends) = ([name: 10], [name: 10], [name: 100])
+        #expect(state.summary.lag == 90 && state.summary.warning == nil)
+        state.starts = [name: 40]
+        #expect(state.summary.lag == 60)
+        #expect(state.summary.warning?.contains("30 records") == true)
+        #expect(state.reading("other") == nil)
+    }
+
+    @Test func `records near their end threaten only who has not read them`() {
+        var risk = RetentionRisk(rules: RetentionRules(configs("delete", "9", "-1")), end: .now)
+        risk.young[name] = 50
+        #expect(
+            [49, 50].map { risk.threatens(name, position: $0, log: 45..<900) } == [true, false]
+        )
+        risk.young[name] = -1
+        #expect(
+            [99, 100].map { risk.threatens(name, position: $0, log: 0..<100) } == [true, false]
+        )
+        let sized = RetentionRisk(rules: RetentionRules(configs("delete", "-1", "9")), end: .now)
+        #expect(sized.threatens(name, position: 105, log: 100..<200))
+        #expect(!sized.threatens(name, position: 5, log: 0..<100))
+    }
+
+    @Test func `ten thousand partitions without a broker are a short overview`() {
+        let partition = PartitionDescription(
+            id: 0,
+            leader: 1,
+            leaderEpoch: 1,
+            replicas: [1, 2],
+            inSync: [1],
+            offline: [2]
+        )
+        let topics = (0..<10_000).map {
+            TopicDescription(name: "t\($0)", id: .zero, isInternal: false, partitions: [partition])
+        }
+        let broker = BrokerDescription(id: 1, address: Address(host: "h", port: 1))
+        let overview = Overview(
+            ClusterReport(
+                cluster: ClusterDescription(controllerID: 1, brokers: [broker], topics: topics),
+                moves: [],
+                controllers: .failure(.closed),
+                copiesMin: Dictionary(uniqueKeysWithValues: topics.map { ($0.name, 3) }),
+                leavingBrokers: [],
+                addresses: [2: Address(host: "h", port: 2)]
+            )
+        )
+        #expect(
+            overview.judgement.findings.count == 50 && overview.judgement.findingCount == 10_002
+        )
+        #expect(overview.judgement.findings[1].what.hasPrefix("Broker 2 (h:2) is away"))
+        #expect(overview.brokers.map(\.isUp) == [true, false])
+        #expect(overview.brokers.map(\.leaders) == [10_000, 0])
+        #expect(overview.brokers.map(\.replicasBehind) == [0, 10_000])
+    }
+
+    @Test func `an answer is fetched once for all who ask, and a failure is not kept`() async throws
+    {
+        let (answer, calls) = (SharedAnswer<Int>(), Counter())
+        await #expect(throws: KafkaClientError.closed) {
+            try await answer.value { () throws(KafkaClientError) in throw .closed }
+        }
+        let values = await Array(0..<20).mapTogether { _ in
+            try? await answer.value { (calls.next(), .seconds(3_600)) }
+        }
+        #expect(Set(values) == [1])
+    }
+
+    @Test func `nobody waits for what never ends`() async {
+        let (never, end) = AsyncStream<Int>.makeStream()
+        // Like a request on its way, a task of its own does not end when its caller is cancelled.
+        let request = Task { await never.first { _ in true } }
+        await #expect(throws: KafkaClientError.self) {
+            try await within(.milliseconds(10)) { await request.value }
+        }
+        end.finish()
+    }
+
+    private final class Counter: Sendable {
+        private let count = Atomic(0)
+        func next() -> Int { count.add(1, ordering: .relaxed).newValue }
+    }
+}

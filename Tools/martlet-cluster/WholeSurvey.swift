@@ -1,0 +1,26 @@
+import ClusterView
+import KafkaClient
+import ToolSupport
+
+extension ClusterReport {
+    /// Asks the brokers; refuses if they do not show all to this user.
+    static func read(_ client: ClusterClient) async throws -> ClusterReport {
+        try await read(client, of: client.wholeSurvey())
+    }
+}
+
+extension ClusterClient {
+    /// Asks every broker for all topics, for a judgement that would be wrong if some were hidden.
+    func wholeSurvey() async throws -> ClusterDescription {
+        let cluster = try await survey()
+        guard !cluster.isPartial else {
+            throw ToolFailure(
+                .hidden,
+                "this user may not see all of the cluster",
+                advice: "Somebody who may can allow it: martlet acl allow USER "
+                    + "--operation describe describe-configs --on cluster '*'"
+            )
+        }
+        return cluster
+    }
+}

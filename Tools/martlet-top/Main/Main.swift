@@ -1,0 +1,7 @@
+import ToolSupport
+import TopVerb
+
+@main
+enum Main {
+    static func main() async { await topVerb.main() }
+}

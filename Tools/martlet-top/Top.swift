@@ -1,0 +1,103 @@
+import ArgumentParser
+import ClusterView
+import KafkaClient
+public import ToolSupport
+
+/// `martlet top`, as an executable runs it.
+public let topVerb = Verb("top") { await Top.start() }
+
+struct Top: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "martlet top",
+        abstract: "Shows live how the cluster is: brokers, topics, groups, rates, lag.",
+        usage: "martlet top [<option> ...]",
+        discussion: """
+            Keys: 1 overview, 2 topics, 3 groups, 4 events, Tab the next of them; s sorts by \
+            another column; arrows, j, k, PageUp and PageDown scroll; q ends. The charts show up \
+            to ten minutes, the newest on the right. Where the output is no terminal, one picture \
+            is printed, as with --once. NO_COLOR switches colours off.
+            """
+    )
+
+    @Option(help: "What to begin with.")
+    var view = TopView.overview
+
+    @Option(help: ArgumentHelp("How long a picture stays.", valueName: "seconds"))
+    var interval = 2.0
+
+    @Flag(help: "Print one picture and end.")
+    var once = false
+
+    @OptionGroup var output: OutputOptions
+
+    @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws {
+        guard (0.5...3_600).contains(interval) else {
+            throw ValidationError("--interval must be from 0.5 to 3600")
+        }
+    }
+
+    func perform() async throws {
+        try await cluster.withClient("martlet-top") { options in
+            options = ClusterViewer.options(options)
+            // A line on stderr would tear the picture.
+            options.onDelay = nil
+        } _: { client in
+            let viewer = ClusterViewer(client)
+            let isLive = !once && !output.json && RawTerminal.isThere
+            var state = TopState(view: view)
+            state.size = isLive ? RawTerminal.size : (RawTerminal.size.columns, nil)
+            // What fails at the start is told as by every verb.
+            state.take(.success(try await TopData.read(viewer, for: state.question)))
+            if isLive { return await live(viewer, state) }
+            if output.isJSON(cluster) { return try Terminal.put(json: state.data) }
+            let lines = TopScreen(state, look: .ofOutput).lines
+            Terminal.put(lines.joined(separator: "\n") + "\n")
+        }
+    }
+
+    private enum Happening: Sendable {
+        case terminal(RawTerminal.Input)
+        case due
+        case read(TopQuestion, Result<TopData, KafkaClientError>)
+    }
+
+    /// Draws until somebody ends it; keys work at once, also while the cluster lets it wait.
+    private func live(_ viewer: ClusterViewer, _ first: TopState) async {
+        let (happenings, happen) = AsyncStream<Happening>.makeStream()
+        let terminal = RawTerminal { happen.yield(.terminal($0)) }
+        let clock = Task { [interval] in
+            while (try? await Task.sleep(for: .seconds(interval))) != nil { happen.yield(.due) }
+        }
+        defer {
+            clock.cancel()
+            terminal.restore()
+        }
+        var (state, isReading, answered) = (first, false, first.question)
+        terminal.draw(TopScreen(state, look: .ofOutput).lines)
+        for await happening in happenings {
+            var isDue = false
+            switch happening {
+            case .terminal(.key(.quit)): return
+            case .terminal(.key(let key)): state.press(key)
+            case .terminal(.signal(let number)):
+                terminal.handle(signal: number)
+                state.size = RawTerminal.size
+            case .due: isDue = true
+            case .read(let question, let result):
+                (isReading, answered) = (false, question)
+                state.take(result)
+            }
+            if !isReading, isDue || state.question != answered {
+                isReading = true
+                Task { [question = state.question] in
+                    happen.yield(.read(question, await TopData.result(viewer, for: question)))
+                }
+            }
+            if !isDue { terminal.draw(TopScreen(state, look: .ofOutput).lines) }
+        }
+    }
+}
+
+extension TopView: ExpressibleByArgument {}

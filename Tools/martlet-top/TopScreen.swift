@@ -1,0 +1,253 @@
+import ClusterView
+import ToolSupport
+
+/// One picture: a function of what is known and chosen.
+struct TopScreen {
+    let state: TopState
+    let look: Look
+
+    init(_ state: TopState, look: Look) { (self.state, self.look) = (state, look) }
+
+    var columns: Int { state.size.columns }
+
+    /// The lines for a terminal; as many as it has rows.
+    var lines: [String] {
+        var lines: [TextLine] = []
+        if let data = state.data {
+            lines = head(data)
+            let room = state.size.rows.map { $0 - lines.count - 1 } ?? 10_000
+            lines += body(data, room: max(0, room))
+        }
+        if let rows = state.size.rows {
+            lines = Array(lines.prefix(rows - 1))
+            lines += Array(repeating: [], count: rows - 1 - lines.count) + [keys]
+        }
+        return lines.map { $0.text(columns: columns, look) }
+    }
+
+    private var keys: TextLine {
+        TopView.allCases.enumerated().flatMap { place, view -> TextLine in
+            let name = "\(place + 1) \(view)"
+            return [view == state.view ? Piece("[\(name)]", .chosen) : " \(name) ", " "]
+        } + [Piece(" s sort  j k scroll  q quit", .faint)]
+    }
+
+    // MARK: What every view shows
+
+    private func head(_ data: TopData) -> [TextLine] {
+        let judgement = data.overview.judgement
+        let clock = String(JournalClock.time(data.overview.time * 1_000).prefix(8))
+        if let failure = state.failure {
+            // An old "healthy" must not be taken for a new one.
+            return [[Piece("no answer since \(clock): \(failure)", .bad)], []]
+        }
+        let styles: [String: Piece.Style] = [
+            "healthy": .good, "degraded": .doubtful, "unknown": .faint,
+        ]
+        var lines: [TextLine] = [
+            [
+                Piece(clock + "  ", .faint),
+                Piece(judgement.verdict, styles[judgement.state] ?? .bad),
+            ]
+        ]
+        let shown = state.size.rows.map { state.view == .overview ? $0 / 12 : 0 } ?? 50
+        for finding in judgement.findings.prefix(shown) {
+            lines.append(["  ", Piece(finding.what, .bold)])
+            lines += Self.wrap("do: " + finding.advice, columns - 4).map { ["    ", Piece($0)] }
+        }
+        if shown > 0, judgement.findingCount > shown {
+            lines.append([
+                Piece(
+                    "  and \(judgement.findingCount - shown) more: martlet cluster doctor",
+                    .faint
+                )
+            ])
+        }
+        return lines + [[]] + charts(data)
+    }
+
+    private func charts(_ data: TopData) -> [TextLine] {
+        guard let history = data.history, let rates = data.overview.rates else { return [] }
+        let latency = data.overview.latency
+        let rows = [
+            (
+                "in", "\(Self.rate(rates.bytesIn))/s", "\(Self.number(rates.recordsIn)) records/s",
+                "bytes_in"
+            ),
+            ("out", "\(Self.rate(rates.bytesOut))/s", "", "bytes_out"),
+            (
+                "p99", Self.time(latency?.p99Milliseconds),
+                latency.map { "median \(Self.time($0.medianMilliseconds))" } ?? "", "latency_p99"
+            ),
+        ]
+        return rows.map { name, value, more, series -> TextLine in
+            let values = history.series.first { $0.name == series }?.values ?? []
+            return [
+                Piece(name, .faint), .blanks(15 - name.count - value.count), Piece(value, .bold),
+                "  ",
+                Piece(look.sparkline(values, width: min(300, max(10, columns - 37))), .chart),
+                "  \(more)",
+            ]
+        } + [[]]
+    }
+
+    // MARK: Views
+
+    private func body(_ data: TopData, room: Int) -> [TextLine] {
+        let failure: [TextLine] = [
+            [Piece(data.failure ?? "...", data.failure == nil ? .faint : .bad)]
+        ]
+        switch state.view {
+        case .topics: return data.topics.map { topics($0, room: room) } ?? failure
+        case .groups: return data.groups.map { groups($0, room: room) } ?? failure
+        case .events: return data.timeline.map { events($0, room: room) } ?? failure
+        case .overview:
+            let top = brokers(data.overview) + [[]]
+            // Topics and groups share what is left.
+            let left = room - top.count - 1
+            let forTopics = max(left / 2, left - max(1, data.groups?.rows.count ?? 0) - 1)
+            let middle = data.topics.map { topics($0, room: forTopics) } ?? []
+            return top + middle + [[]]
+                + (data.groups.map { groups($0, room: left - middle.count) } ?? failure)
+        }
+    }
+
+    private func brokers(_ overview: Overview) -> [TextLine] {
+        var grid = Grid(heads: [
+            "broker", ">leads", ">holds", ">in/s", ">out/s", ">p99", "disk", "",
+        ])
+        for broker in overview.brokers {
+            var remarks = broker.remarks + (broker.isLeaving ? ["decommissioned"] : [])
+            for (count, words) in [
+                (broker.replicasBehind, "behind"), (broker.replicasComing, "coming"),
+                (broker.replicasGoing, "going"),
+            ] where count > 0 { remarks.append("\(Words.grouped(count)) \(words)") }
+            grid.rows.append([
+                Piece("\(broker.id) \(broker.address ?? "")", broker.isUp ? .plain : .bad),
+                Piece(Words.grouped(broker.leaders)), Piece(Words.grouped(broker.replicas)),
+                Piece(Self.rate(broker.rates?.bytesIn)), Piece(Self.rate(broker.rates?.bytesOut)),
+                Piece(Self.time(broker.latency?.p99Milliseconds)), disk(broker),
+                broker.isUp
+                    ? Piece(remarks.joined(separator: ", "), .doubtful) : Piece("away", .bad),
+            ])
+        }
+        let controllers = overview.controllers.flatMap { one -> TextLine in
+            let role =
+                !one.isUp ? "away" : one.isLeader ? "leads" : one.isVoter ? "follows" : "learns"
+            return ["  ", Piece("\(one.id) \(role)", one.isUp ? .plain : .bad)]
+        }
+        return grid.lines(columns: columns)
+            + (controllers.isEmpty ? [] : [[Piece("controllers", .faint)] + controllers])
+    }
+
+    private func disk(_ broker: BrokerSummary) -> Piece {
+        guard let free = broker.diskFreeBytes, let total = broker.diskTotalBytes, total > 0 else {
+            return "-"
+        }
+        let used = 1 - Double(free) / Double(total)
+        let text = "\(look.bar(used, width: 5)) \(Words.fixed(used * 100, 0))%"
+        return Piece(text, used > 0.9 ? .doubtful : .plain)
+    }
+
+    private func topics(_ topics: Listing<TopicSummary>, room: Int) -> [TextLine] {
+        guard topics.total > 0 else { return [[Piece("no topics", .faint)]] }
+        let heads: [TopicOrder: String] = [
+            .name: "topic", .rate: "in/s", .size: "size", .partitions: "parts",
+        ]
+        var grid = Grid(heads: ["topic", ">parts", ">size", ">rec/s", ">in/s", ">out/s", "", ""])
+        grid.sortedBy = heads[state.topicOrder]
+        grid.rows = topics.rows.map { topic in
+            let remark =
+                topic.withoutLeader > 0
+                ? Piece("\(topic.withoutLeader) without leader", .bad)
+                : topic.underReplicated > 0
+                    ? Piece("\(topic.underReplicated) lack a copy", .doubtful) : ""
+            return [
+                Piece(topic.name), Piece(Words.grouped(topic.partitions)),
+                Piece(Self.rate(topic.bytes.map(Double.init))),
+                Piece(Self.number(topic.rates?.recordsIn)), Piece(Self.rate(topic.rates?.bytesIn)),
+                Piece(Self.rate(topic.rates?.bytesOut)), chart(topic.recentBytesIn), remark,
+            ]
+        }
+        return fit(grid, topics.total - topics.offset, room)
+    }
+
+    private func groups(_ groups: Listing<GroupSummary>, room: Int) -> [TextLine] {
+        guard groups.total > 0 else { return [[Piece("no groups", .faint)]] }
+        var grid = Grid(heads: ["group", "kind", "state", ">members", ">lag", "", "reads"])
+        grid.sortedBy = state.groupOrder == .name ? "group" : state.groupOrder.rawValue
+        grid.rows = groups.rows.map { group in
+            [
+                Piece(group.name), Piece(group.kind), Piece(group.state),
+                Piece(group.members.map(Words.grouped) ?? "-"),
+                Piece(
+                    group.lag.map { Words.grouped(Int($0)) } ?? "-",
+                    group.warning == nil ? .plain : .bad
+                ),
+                chart(state.lags[group.name] ?? []),
+                group.warning.map { Piece($0, .bad) } ?? Piece(group.topics.joined(separator: " ")),
+            ]
+        }
+        return fit(grid, groups.total - groups.offset, room)
+    }
+
+    private func chart(_ values: [Double?]) -> Piece {
+        Piece(look.sparkline(values, width: min(30, max(6, (columns - 60) / 2))), .chart)
+    }
+
+    /// As many rows as there is room for, and how many are left out.
+    private func fit(_ grid: Grid, _ total: Int, _ room: Int) -> [TextLine] {
+        guard total > min(grid.rows.count, room - 1) else { return grid.lines(columns: columns) }
+        var grid = grid
+        grid.rows = Array(grid.rows.prefix(max(0, room - 2)))
+        let more = Piece("and \(Words.grouped(total - grid.rows.count)) more", .faint)
+        return grid.lines(columns: columns) + [[more]]
+    }
+
+    private func events(_ timeline: Timeline, room: Int) -> [TextLine] {
+        var lines = timeline.gaps.map { [Piece($0, .doubtful)] }
+        for event in timeline.events.dropFirst(state.scroll).prefix(room) {
+            let style: Piece.Style =
+                event.severity == .error ? .bad : event.severity == .warning ? .doubtful : .plain
+            let isElection = event.kind == "leaderElected"
+            let times =
+                event.count > 1 && !isElection ? " (\(Words.grouped(event.count)) times)" : ""
+            let time = JournalClock.full(event.time * 1_000).dropFirst(5)
+            lines.append([Piece("\(time)  ", .faint), Piece(event.title + times, style)])
+            guard let more = event.cause.map({ "why: \($0)" }) ?? (isElection ? nil : event.text),
+                more != event.title
+            else { continue }
+            lines += Self.wrap(more, columns - 16).prefix(2).map {
+                [.blanks(16), Piece($0, .faint)]
+            }
+        }
+        return lines.isEmpty ? [[Piece("no events", .faint)]] : lines
+    }
+
+    // MARK: Words
+
+    private static func rate(_ bytes: Double?) -> String {
+        bytes.flatMap { Int(exactly: $0.rounded()) }.map(Words.bytes) ?? "-"
+    }
+
+    private static func number(_ count: Double?) -> String {
+        if let count, count > 0, count < 10 { return Words.fixed(count, 1) }
+        return count.flatMap { Int(exactly: $0.rounded()) }.map(Words.grouped) ?? "-"
+    }
+
+    private static func time(_ milliseconds: Double?) -> String {
+        milliseconds.map { "\(Words.fixed($0, $0 < 10 ? 1 : 0)) ms" } ?? "-"
+    }
+
+    private static func wrap(_ text: String, _ columns: Int) -> [String] {
+        var lines: [String] = []
+        for word in text.split(separator: " ") {
+            if let last = lines.last, last.count + 1 + word.count <= columns {
+                lines[lines.count - 1] += " " + word
+            } else {
+                lines.append(String(word))
+            }
+        }
+        return lines
+    }
+}
