@@ -11,6 +11,7 @@ import Synchronization
 /// - Thread: the event loop.
 public final class TLSHandshakeQueue {
     private let eventLoop: any EventLoop
+    private let catchUpMax: TimeAmount
     private let now: () -> NIODeadline
     private var waiting: [String: [TLSTurnHandler]] = [:]
     /// The addresses with waiting handshakes; the first one is next.
@@ -21,12 +22,17 @@ public final class TLSHandshakeQueue {
 
     /// Makes an empty queue.
     ///
-    /// - Parameter now: the time, by which the cost of a handshake is measured.
+    /// - Parameters:
+    ///   - catchUpMax: for how long handshakes may go on in a row after the loop was busy for as
+    ///     long. With zero one goes on in each turn of the loop, however long its turns are.
+    ///   - now: the time, by which the cost of a handshake is measured.
     public init(
         eventLoop: any EventLoop,
+        catchUpMax: TimeAmount = .zero,
         now: @escaping () -> NIODeadline = { NIODeadline.now() }
     ) {
         self.eventLoop = eventLoop
+        self.catchUpMax = catchUpMax
         self.now = now
     }
 
@@ -57,17 +63,20 @@ public final class TLSHandshakeQueue {
         isScheduled = true
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         // Even a pause of nothing lets the loop look at its sockets in between.
-        let pause = max(restEnd - now(), .microseconds(10))
-        eventLoop.scheduleTask(in: pause) { bound.value.next() }
+        let time = now()
+        let pause = max(restEnd - time, .microseconds(10))
+        eventLoop.scheduleTask(in: pause) { bound.value.next(due: time + pause) }
     }
 
-    private func next() {
+    private func next(due: NIODeadline) {
         isScheduled = false
+        let start = now()
+        let end = start + min(start - due, catchUpMax)
         while let address = turns.first {
             turns.removeFirst()
             guard let connection = takeFirst(of: address) else { continue }
             work(for: connection)
-            break
+            if now() >= end { break }
         }
         schedule()
     }
@@ -93,9 +102,12 @@ public final class TLSHandshakeQueue {
 /// - Thread: any.
 public final class TLSHandshakeQueues: Sendable {
     private let queues = Mutex<[ObjectIdentifier: NIOLoopBound<TLSHandshakeQueue>]>([:])
+    private let catchUpMax: TimeAmount
 
     /// Has no queue yet.
-    public init() {}
+    ///
+    /// - Parameter catchUpMax: as for each ``TLSHandshakeQueue``.
+    public init(catchUpMax: TimeAmount = .zero) { self.catchUpMax = catchUpMax }
 
     /// The queue of an event loop; the first call makes it.
     ///
@@ -104,7 +116,8 @@ public final class TLSHandshakeQueues: Sendable {
         queues.withLock { queues in
             let key = ObjectIdentifier(eventLoop)
             if let queue = queues[key] { return queue }
-            let queue = NIOLoopBound(TLSHandshakeQueue(eventLoop: eventLoop), eventLoop: eventLoop)
+            let new = TLSHandshakeQueue(eventLoop: eventLoop, catchUpMax: catchUpMax)
+            let queue = NIOLoopBound(new, eventLoop: eventLoop)
             queues[key] = queue
             return queue
         }.value

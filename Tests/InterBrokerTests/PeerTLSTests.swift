@@ -2,6 +2,7 @@ import InterBrokerProtocol
 import LogCapture
 import Model
 import NIOCore
+import Security
 import TLS
 import Testing
 
@@ -260,6 +261,68 @@ import Testing
             #expect(await call(peers, caller) == "started 1001")
             for stranger in strangers { await stranger.close() }
         }
+    }
+
+    /// Lets one stranger connect twice, and all of them five times, and then not for an hour.
+    private static func ration(_ options: inout ListenerOptions) {
+        options.eachStranger = PeerAddresses.Rate(burst: 2, pause: .hours(1))
+        options.allStrangers = PeerAddresses.Rate(burst: 5, pause: .hours(1))
+    }
+
+    @Test func `strangers who connect too often are closed at once, and daemons are not`()
+        async throws
+    {
+        let caller = try authority.tls(Self.controller)
+        let server = try authority.tls(Self.broker)
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
+            Self.ration(&options)
+        }
+        try await with(server, change: change) { peers in
+            #expect(await call(peers, caller) == "started 1001")
+            var strangers: [RawPeer] = []
+            for host in [9, 9, 9, 9, 10, 11, 12, 13] {
+                strangers.append(try await RawPeer(to: peers.address, from: "127.0.0.\(host)"))
+            }
+            for place in [2, 3, 6, 7] { #expect(try await strangers[place].closed() == "") }
+            #expect(peers.metrics.refusals("too_many_connections") == 4)
+            for _ in 0..<4 { #expect(await call(peers, caller) == "started 1001") }
+            for stranger in strangers { await stranger.close() }
+        }
+    }
+
+    @Test func `a daemon that has not called yet gets through a flood if the cluster names it`()
+        async throws
+    {
+        let caller = try authority.tls(Self.controller)
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, checks in
+            Self.ration(&options)
+            checks.members = { ["127.0.0.1:9190"] }
+        }
+        try await with(try authority.tls(Self.broker), change: change) { peers in
+            for host in 10..<16 {
+                await (try RawPeer(to: peers.address, from: "127.0.0.\(host)")).close()
+            }
+            while await call(peers, caller) != "started 1001" {
+                try await Task.sleep(for: .milliseconds(5))
+            }
+        }
+    }
+
+    @Test func `strangers get new turns with time, and take little memory`() {
+        let options = ListenerOptions()
+        var addresses = PeerAddresses(
+            eachStranger: options.eachStranger,
+            allStrangers: options.allStrangers
+        )
+        let (one, start) = (IPAddressBits(high: 1, low: 0), NIODeadline.now())
+        #expect((0..<1_000).count { _ in addresses.admits(one, now: start) } == 64)
+        #expect((0..<1_000).count { _ in addresses.admits(one, now: start + .seconds(1)) } == 20)
+        // A new address in each millisecond, for a minute.
+        let admitted = (2_000..<62_000).count { number in
+            let address = IPAddressBits(high: 2, low: UInt64(number))
+            return addresses.admits(address, now: start + .milliseconds(Int64(number)))
+        }
+        #expect((6_000...6_256).contains(admitted) && addresses.count <= 1_024)
     }
 
     @Test func `who says nothing is not waited for`() async throws {

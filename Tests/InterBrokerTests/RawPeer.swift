@@ -32,7 +32,8 @@ final class RawPeer: Sendable {
         }
     }
 
-    init(to address: Address) async throws {
+    /// - Parameter source: the address of the loopback from which it calls.
+    init(to address: Address, from source: String = "127.0.0.1") async throws {
         let collected = Collected()
         self.collected = collected
         channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -41,7 +42,9 @@ final class RawPeer: Sendable {
                     try channel.pipeline.syncOperations.addHandler(Collector(collected))
                 }
             }
-            .connect(host: address.host, port: address.port).get()
+            .bind(to: SocketAddress.makeAddressResolvingHost(source, port: 0))
+            .connect(to: SocketAddress.makeAddressResolvingHost(address.host, port: address.port))
+            .get()
     }
 
     /// Sends bytes; an error means that the other side has closed, which tests see at `closed`.

@@ -451,4 +451,40 @@ private final class ReadCounter: ChannelOutboundHandler {
         loop.advanceTime(by: .microseconds(10))
         #expect(try answered()[3] && queue.count == 0)
     }
+
+    /// A controller that calls many brokers has long turns, and must hear their heartbeats still.
+    @Test(arguments: [(0, 1), (10, 3), (50, 8)])
+    func `after a long turn of the loop several handshakes go on`(most: Int64, count: Int) throws {
+        let folder = try CertificateFolder()
+        try folder.make("server")
+        let identity = try folder.identity("server")
+        let trust = try TLSTrust(authorities: folder.file("ca.crt"))
+        // Each look at the clock takes a step, and a handshake has three of them.
+        var time = NIODeadline.uptimeNanoseconds(0)
+        var step = TimeAmount.milliseconds(1)
+        let queue = TLSHandshakeQueue(eventLoop: loop, catchUpMax: .milliseconds(most)) {
+            time = time + step
+            return time
+        }
+        var sides: [Side] = []
+        for _ in 0..<9 {
+            let server = try Side(on: loop) {
+                try identity.addServer(to: $0, clients: .none, minimum: .tls12, queue: queue)
+            }
+            let client = try Side(on: loop) {
+                try trust.addClient(to: $0, host: nil, checksHost: true)
+            }
+            try server.open()
+            try client.open()
+            try client.carry(to: server)
+            sides += [server, client]
+            step = .zero
+        }
+        #expect(queue.count == 8)
+        (time, step) = (time + .milliseconds(200), .microseconds(1_200))
+        loop.advanceTime(by: .milliseconds(1))
+        #expect(queue.count == 8 - count)
+        loop.advanceTime(by: .seconds(1))
+        #expect(queue.count == 0 && sides.count == 18)
+    }
 }

@@ -60,7 +60,7 @@ final class FirstByteHandler: ChannelInboundHandler, RemovableChannelHandler {
             to: handlers,
             clients: .required,
             minimum: .tls13,
-            queue: shared.handshakes.queue(on: context.eventLoop)
+            queue: shared.handshakeQueue(for: context.channel)
         )
         try handlers.addHandler(HandshakeHandler(shared: shared, peer: peer, tls: tls))
     }
@@ -107,6 +107,9 @@ private final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHan
         }
         shared.ends(context.channel)
         let names = PeerNames(tls.names, in: established.certificate)
+        if SenderRole.allCases.contains(where: { names.complaint(role: $0, id: nil) == nil }) {
+            shared.noteDaemon(at: context.remoteAddress)
+        }
         let handlers = context.pipeline.syncOperations
         do {
             try handlers.addHandler(RequestHandler(shared: shared, peer: peer, names: names))

@@ -64,6 +64,13 @@ actor HostAddresses {
         return addresses.isEmpty ? "no address found" : addresses.joined(separator: ", ")
     }
 
+    /// The addresses of these hosts of members.
+    func addresses(of hosts: [String], at now: NIODeadline = .now()) async -> Set<IPAddressBits> {
+        let old = hosts.filter { host in entries[host].map { now - $0.time > Self.ageMax } ?? true }
+        for lookUp in old.map({ refresh($0, now) }) { await lookUp.value }
+        return Set(hosts.flatMap { entries[$0]?.addresses ?? [] })
+    }
+
     /// How many hosts are known or being looked up.
     var count: Int { entries.count + strangers.count }
 

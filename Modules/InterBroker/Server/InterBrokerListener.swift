@@ -16,7 +16,7 @@ public final class InterBrokerListener: Sendable {
     private let address: Address
     private let group: any EventLoopGroup
     private let shared: ListenerShared
-    private let server = Mutex<(any Channel)?>(nil)
+    private let server = Mutex<ConnectionAcceptor?>(nil)
 
     /// Makes a listener; `start` opens it.
     ///
@@ -51,41 +51,41 @@ public final class InterBrokerListener: Sendable {
                 port: address.port
             )
             try ListenerPolicy.validate(resolved, insecurePeers: shared.options.servesOthers)
-            return try await started(bootstrap().bind(to: resolved).get())
         } catch {
             throw .cannotListen(address: address.description, reason: reason(of: error))
         }
+        return try await start(onListeningSocket: ListeningSocket.bind(address))
     }
 
     /// Opens the listener on a socket that was passed in, for example by systemd.
+    ///
+    /// The socket is closed with the listener, and if this throws.
     @discardableResult
     public func start(
         onListeningSocket descriptor: NIOBSDSocket.Handle
     ) async throws(InterBrokerError) -> Address {
+        let bound = ListeningSocket.name(of: descriptor)
         do {
-            let channel = try await bootstrap().withBoundSocket(descriptor).get()
-            if let bound = channel.localAddress {
-                do {
-                    try ListenerPolicy.validate(
-                        bound,
-                        insecurePeers: shared.options.servesOthers
-                    )
-                } catch {
-                    try? await channel.close()
-                    throw error
-                }
+            if let bound {
+                try ListenerPolicy.validate(bound, insecurePeers: shared.options.servesOthers)
             }
-            return try started(channel)
+            let acceptor = try ConnectionAcceptor(
+                descriptor,
+                take: { [shared, group] in Self.take($0, from: $1, shared, group) },
+                failed: { [shared] in InterBrokerLogLines.acceptFailed($0, shared.logger) }
+            )
+            server.withLock { $0 = acceptor }
         } catch {
-            throw .cannotListen(address: address.description, reason: "\(error)")
+            close(descriptor)
+            throw .cannotListen(address: address.description, reason: reason(of: error))
         }
+        return started(at: bound)
     }
 
-    private func started(_ channel: any Channel) throws -> Address {
-        server.withLock { $0 = channel }
+    private func started(at socket: SocketAddress?) -> Address {
         let bound = Address(
-            host: channel.localAddress?.ipAddress ?? address.host,
-            port: channel.localAddress?.port ?? address.port
+            host: socket?.ipAddress ?? address.host,
+            port: socket?.port ?? address.port
         )
         InterBrokerLogLines.listening(on: bound.description, shared.logger)
         let tls = shared.options.tls
@@ -104,11 +104,7 @@ public final class InterBrokerListener: Sendable {
 
     /// Closes the listener and all connections, including Raft streams.
     public func shutdown() async {
-        let channel = server.withLock { server in
-            defer { server = nil }
-            return server
-        }
-        try? await channel?.close()
+        await server.withLock { $0.take() }?.stop()
         // All at once: with TLS each waits for the other side's last word.
         let closed = shared.stop().map { $0.close() }
         for connection in closed { try? await connection.get() }
@@ -134,38 +130,46 @@ public final class InterBrokerListener: Sendable {
     /// How many connections are open.
     public var connectionCount: Int { shared.connectionCount }
 
-    private func bootstrap() -> ServerBootstrap {
-        let shared = shared
-        return ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 256)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(
-                        AcceptErrorHandler(logger: shared.logger)
-                    )
-                }
+    /// Closes a new connection at once, or hands it to an event loop.
+    ///
+    /// - Thread: the acceptor's.
+    private static func take(
+        _ descriptor: NIOBSDSocket.Handle,
+        from address: SocketAddress?,
+        _ shared: ListenerShared,
+        _ group: any EventLoopGroup
+    ) {
+        if let refusal = shared.arrives(from: address) {
+            shared.refusals.record(refusal, from: peerName(address))
+            close(descriptor)
+            return
+        }
+        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        ClientBootstrap(group: group)
+            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try serve(channel, shared) }
             }
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let peer = peerName(channel.remoteAddress)
-                    do throws(PeerRefusal) {
-                        try shared.admit(channel)
-                    } catch {
-                        shared.refusals.record(error, from: peer)
-                        throw error
-                    }
-                    let handlers = channel.pipeline.syncOperations
-                    if let tls = shared.options.tls {
-                        try handlers.addHandler(
-                            FirstByteHandler(shared: shared, peer: peer, tls: tls)
-                        )
-                    } else {
-                        try handlers.addHandler(RequestHandler(shared: shared, peer: peer))
-                    }
-                }
-            }
+            .withConnectedSocket(descriptor)
+            .whenComplete { _ in shared.arrived() }
+    }
+
+    private static func serve(_ channel: any Channel, _ shared: ListenerShared) throws {
+        // It has gone already, and the kernel does not tell from where it came.
+        guard let address = channel.remoteAddress else { throw ChannelError.alreadyClosed }
+        let peer = peerName(address)
+        do throws(PeerRefusal) {
+            try shared.admit(channel)
+        } catch {
+            shared.refusals.record(error, from: peer)
+            throw error
+        }
+        let handlers = channel.pipeline.syncOperations
+        if let tls = shared.options.tls {
+            try handlers.addHandler(FirstByteHandler(shared: shared, peer: peer, tls: tls))
+        } else {
+            try handlers.addHandler(RequestHandler(shared: shared, peer: peer))
+        }
     }
 }
 
@@ -183,22 +187,6 @@ private func peerName(_ address: SocketAddress?) -> String {
     return Address(host: host, port: port).description
 }
 
-/// Keeps a listener open after a failed accept, for example for lack of file descriptors.
-private final class AcceptErrorHandler: ChannelInboundHandler {
-    typealias InboundIn = any Channel
-    private let logger: Logger
-
-    init(logger: Logger) {
-        self.logger = logger
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Refused connections are logged elsewhere.
-        if error is PeerRefusal { return }
-        InterBrokerLogLines.acceptFailed(error, logger)
-    }
-}
-
 /// What the connections of a listener share.
 final class ListenerShared: Sendable {
     let checks: PeerChecks
@@ -207,7 +195,9 @@ final class ListenerShared: Sendable {
     let metrics: CallMetrics
     let refusals: RefusalLog
     /// Let an event loop do something else between two handshakes.
-    let handshakes = TLSHandshakeQueues()
+    private let strangersHandshakes = TLSHandshakeQueues()
+    /// Heartbeats wait here, so these get their share of a busy loop, too.
+    private let daemonsHandshakes = TLSHandshakeQueues(catchUpMax: .milliseconds(50))
     private let table: [InterBrokerRequestType: RequestConfig]
     private let longRequests = LongRequestReader()
     private let state: Mutex<State>
@@ -216,8 +206,14 @@ final class ListenerShared: Sendable {
         var isStopped = false
         var allowList: IPAllowList
         var connections: [ObjectIdentifier: any Channel] = [:]
-        /// Those that have not shown a certificate yet.
-        var newcomers: ConnectionPlaces
+        /// Connections that are accepted, and that no event loop has taken yet.
+        var arriving = 0
+        var addresses: PeerAddresses
+        /// The cluster is not asked for its addresses before this time.
+        var nextLookUp = NIODeadline.distantPast
+        /// Connections that have not shown a certificate yet, by the kind of their address.
+        var ofDaemons: ConnectionPlaces
+        var ofStrangers: ConnectionPlaces
         var bufferedBytes = 0
     }
 
@@ -236,7 +232,12 @@ final class ListenerShared: Sendable {
         self.state = Mutex(
             State(
                 allowList: checks.allowList,
-                newcomers: ConnectionPlaces(countMax: options.handshakesMax)
+                addresses: PeerAddresses(
+                    eachStranger: options.eachStranger,
+                    allStrangers: options.allStrangers
+                ),
+                ofDaemons: ConnectionPlaces(countMax: options.handshakesMax),
+                ofStrangers: ConnectionPlaces(countMax: options.handshakesMax)
             )
         )
         self.checks = checks
@@ -260,6 +261,65 @@ final class ListenerShared: Sendable {
     private static let shortBytesMax = 64 << 10
 
     var connectionCount: Int { state.withLock { $0.connections.count } }
+
+    /// Why a connection that was just accepted is closed; else `arrived` has to follow.
+    ///
+    /// Where TLS is no must, daemons cannot be told from strangers, and neither are limited.
+    func arrives(from address: SocketAddress?) -> PeerRefusal? {
+        let limited = options.tls?.isOptional == false ? address.flatMap(IPAddressBits.init) : nil
+        let (now, limit) = (NIODeadline.now(), options.connectionsMax)
+        let refusal = state.withLock { state -> PeerRefusal? in
+            guard state.allowList.allows(address) else { return .notAllowed }
+            if let limited, !state.addresses.admits(limited, now: now) { return .tooOften }
+            guard state.arriving < limit else {
+                return PeerRefusal(.tooManyConnections, "more than \(limit) connections")
+            }
+            state.arriving += 1
+            return nil
+        }
+        if refusal == .tooOften { lookUpMembers(at: now) }
+        return refusal
+    }
+
+    /// An event loop has taken a connection, or could not.
+    func arrived() { state.withLock { $0.arriving -= 1 } }
+
+    /// Notes that a daemon has shown its certificate from an address.
+    func noteDaemon(at address: SocketAddress?) {
+        guard let bits = address.flatMap(IPAddressBits.init) else { return }
+        state.withLock { $0.addresses.addDaemon(at: bits, now: .now()) }
+    }
+
+    /// Learns where the cluster's daemons are, at most once a second.
+    ///
+    /// A daemon that has just started, or just begun to lead, has seen no certificates yet.
+    private func lookUpMembers(at now: NIODeadline) {
+        let isDue = state.withLock { state in
+            guard now >= state.nextLookUp else { return false }
+            state.nextLookUp = .distantFuture
+            return true
+        }
+        guard isDue else { return }
+        Task {
+            let found = await checks.memberAddresses()
+            state.withLock { state in
+                for address in found { state.addresses.addDaemon(at: address, now: .now()) }
+                state.nextLookUp = .now() + .seconds(1)
+            }
+        }
+    }
+
+    private func isOfDaemon(_ channel: any Channel) -> Bool {
+        guard let bits = channel.remoteAddress.flatMap(IPAddressBits.init) else { return false }
+        return state.withLock { $0.addresses.isOfDaemon(bits) }
+    }
+
+    /// Where a connection's handshake waits for its turn.
+    ///
+    /// - Thread: the connection's event loop.
+    func handshakeQueue(for channel: any Channel) -> TLSHandshakeQueue {
+        (isOfDaemon(channel) ? daemonsHandshakes : strangersHandshakes).queue(on: channel.eventLoop)
+    }
 
     /// Adds a connection until it closes; throws if it must not stay open.
     func admit(_ channel: any Channel) throws(PeerRefusal) {
@@ -289,9 +349,13 @@ final class ListenerShared: Sendable {
     func begins(_ channel: any Channel) {
         let limit = options.handshakesMax
         let address = channel.remoteAddress?.ipAddress ?? ""
-        guard let oldest = state.withLock({ $0.newcomers.add(channel, from: address) }) else {
-            return
+        let isOfDaemon = isOfDaemon(channel)
+        let oldest = state.withLock { state in
+            isOfDaemon
+                ? state.ofDaemons.add(channel, from: address)
+                : state.ofStrangers.add(channel, from: address)
         }
+        guard let oldest else { return }
         refusals.record(
             PeerRefusal(.tooManyConnections, "more than \(limit) TLS handshakes under way"),
             from: peerName(oldest.remoteAddress)
@@ -304,7 +368,7 @@ final class ListenerShared: Sendable {
     /// - Returns: whether it was counted until now.
     @discardableResult
     func ends(_ channel: any Channel) -> Bool {
-        state.withLock { $0.newcomers.remove(channel) }
+        state.withLock { $0.ofDaemons.remove(channel) || $0.ofStrangers.remove(channel) }
     }
 
     /// Counts the bytes of requests in memory; false if all connections together hold too many.

@@ -1,4 +1,5 @@
 public import CoreMetrics
+import NIOCore
 import Security
 
 /// The limits of a listener.
@@ -16,7 +17,13 @@ public struct ListenerOptions: Sendable {
     /// How many bytes the requests of all connections may use in memory; 256 MiB.
     public var bufferedBytesMax = 256 << 20
     /// How many connections may be on the way to the end of a TLS handshake; 256.
+    ///
+    /// The addresses of daemons have so many places, and strangers have as many.
     public var handshakesMax = 256
+    /// How often one stranger's address may connect where TLS is a must; 20 times a second.
+    var eachStranger = PeerAddresses.Rate(burst: 64, pause: .milliseconds(50))
+    /// The same for all strangers together; 100 times a second.
+    var allStrangers = PeerAddresses.Rate(burst: 256, pause: .milliseconds(10))
     /// Whether peers on other machines are served without TLS.
     public var insecurePeers = false
     /// How peers speak TLS; nil if they do not.

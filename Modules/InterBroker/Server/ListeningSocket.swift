@@ -8,13 +8,16 @@ public import NIOCore
 ///
 /// - Thread: any; it may block to look up a host name.
 public enum ListeningSocket {
+    /// How many connections may wait to be accepted, unless the caller says otherwise.
+    public static let backlog: Int32 = 4096
+
     /// Opens a listening socket; the caller owns the descriptor.
     ///
     /// - Parameter backlog: how many connections may wait to be accepted; the kernel's own limit is
     ///   `net.core.somaxconn`.
     public static func bind(
         _ address: Address,
-        backlog: Int32 = 4096
+        backlog: Int32 = backlog
     ) throws(InterBrokerError) -> NIOBSDSocket.Handle {
         let resolved = try resolve(address)
         let kind = SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue
@@ -23,6 +26,11 @@ public enum ListeningSocket {
         var on: Int32 = 1
         let size = socklen_t(MemoryLayout<Int32>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, size)
+        if case .v6 = resolved {
+            // `::` is for IPv4 as well, whatever the system's default is.
+            var off: Int32 = 0
+            setsockopt(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &off, size)
+        }
         let bound = resolved.withSockAddr { Glibc.bind(descriptor, $0, socklen_t($1)) }
         guard bound == 0, listen(descriptor, backlog) == 0 else {
             let failure = failure(address)
@@ -54,19 +62,28 @@ public enum ListeningSocket {
         .cannotListen(address: address.description, reason: String(cString: strerror(errno)))
     }
 
-    private static func name(of descriptor: NIOBSDSocket.Handle) -> SocketAddress? {
+    /// Where a socket is bound; nil if that is no IP address.
+    static func name(of descriptor: NIOBSDSocket.Handle) -> SocketAddress? {
+        address { getsockname(descriptor, $0, $1) }.address
+    }
+
+    /// Makes a system call that writes an address, and gives its result with that address.
+    static func address(
+        from call: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32
+    ) -> (result: Int32, address: SocketAddress?) {
         var storage = sockaddr_storage()
         var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
         return withUnsafeMutablePointer(to: &storage) { pointer in
             let raw = UnsafeMutableRawPointer(pointer)
-            let answer = pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                getsockname(descriptor, $0, &size)
+            let result = pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                call($0, &size)
             }
-            guard answer == 0 else { return nil }
+            guard result >= 0 else { return (result, nil) }
+            // With an empty name: to make the text of each address would cost time in a flood.
             switch Int32(pointer.pointee.ss_family) {
-            case AF_INET: return SocketAddress(raw.load(as: sockaddr_in.self))
-            case AF_INET6: return SocketAddress(raw.load(as: sockaddr_in6.self))
-            default: return nil
+            case AF_INET: return (result, SocketAddress(raw.load(as: sockaddr_in.self), host: ""))
+            case AF_INET6: return (result, SocketAddress(raw.load(as: sockaddr_in6.self), host: ""))
+            default: return (result, nil)
             }
         }
     }

@@ -49,6 +49,10 @@ public struct PeerRefusal: Error, Equatable, Sendable {
     }
 
     static let notAllowed = PeerRefusal(.address, "IP address not allowed")
+    static let tooOften = PeerRefusal(
+        .tooManyConnections,
+        "too many connections a second from addresses at which no daemon is known"
+    )
 }
 
 /// The addresses at which the cluster knows a daemon.
@@ -87,6 +91,10 @@ public struct PeerChecks: Sendable {
     public var placeOf: @Sendable (SenderRole, Int32) async -> PeerPlace
     /// Checks orders; nil on a controller, which gets none.
     public var orders: OrderGate?
+    /// The peer addresses of all daemons of the cluster, `host:port`; none by default.
+    ///
+    /// They are asked for while strangers are turned away, so that no daemon is among those.
+    public var members: @Sendable () async -> [String] = { [] }
 
     private let hosts = HostAddresses()
 
@@ -116,6 +124,11 @@ public struct PeerChecks: Sendable {
 
     /// Changes from which other addresses peers may call.
     func use(_ networks: PeerNetworks) { hosts.use(networks) }
+
+    /// The IP addresses of the cluster's daemons.
+    func memberAddresses() async -> Set<IPAddressBits> {
+        await hosts.addresses(of: await members().compactMap { Address($0)?.host })
+    }
 
     /// Makes all checks in order; throws the first refusal.
     ///

@@ -13,9 +13,13 @@ final class RefusalLog: Sendable {
         self.logger = logger
     }
 
-    func record(_ refusal: PeerRefusal, from peer: String, now: NIODeadline = .now()) {
+    func record(
+        _ refusal: PeerRefusal,
+        from peer: @autoclosure () -> String,
+        now: NIODeadline = .now()
+    ) {
         metrics.recordRefusal(refusal.reason)
         guard let unlogged = budget.withLock({ $0.take(refusal.reason, now: now) }) else { return }
-        InterBrokerLogLines.refused(refusal, from: peer, unlogged: unlogged, logger)
+        InterBrokerLogLines.refused(refusal, from: peer(), unlogged: unlogged, logger)
     }
 }
