@@ -229,10 +229,11 @@ compaction_memory_bytes: 64MiB
 
 # Clients need rights for all that they do: martlet acl, or any tool for Kafka's ACLs, gives them.
 # What no rule allows is denied. Make the rules first and turn this on then, one broker after another.
+# Here as everywhere, on and off are the same as true and false.
 # default: false
 authorization: false
 
-# Who may do everything, whatever the rules say, as "User:admin". With authorization: true and nobody
+# Who may do everything, whatever the rules say, as "User:admin". With authorization: on and nobody
 # here, only those may change rules who have a right to. Clients that do not log in are
 # "User:ANONYMOUS".
 # default: [] | at most 1000 entries

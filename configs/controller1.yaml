@@ -139,9 +139,14 @@ auto_upgrade_features: true
 partitions_per_broker_max: 4000
 
 # For how long the controllers know who changed topics, settings, quotas, users and rights; martlet audit
-# compares the journals with it. There is room for about 15,000 changes, and the oldest go first.
+# compares the journals with it.
 # unit: days | default: 90 | 0 to 3650
 change_history_days: 90
+
+# The room for these changes, in memory and in each snapshot; 4MiB hold about 15,000. When it is full, the
+# user who has the most changes there loses the oldest ones before their time, and martlet audit says so.
+# unit: bytes | default: 4MiB | 64KiB to 64MiB
+change_history_bytes: 4MiB
 
 # How long a stop waits while controllers would lose their quorum without this one, because another
 # one is away. It goes on at once when that one is back, when it is asked to stop a second time, and

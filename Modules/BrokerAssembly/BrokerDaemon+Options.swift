@@ -1,5 +1,6 @@
 import BrokerServer
 import Daemon
+import DaemonAssembly
 import Model
 import NIOCore
 import Settings
@@ -13,6 +14,7 @@ extension BrokerDaemon {
         )
         options.missingDirectories = directories.missing.map(\.path)
         options.limits.descriptorLimit = ProcessLimits.openFilesMax()
+        options.certificates = { [common] in common.certificates.reports }
         return options
     }
 }

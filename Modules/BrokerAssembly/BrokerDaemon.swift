@@ -168,7 +168,7 @@ public final class BrokerDaemon: Sendable {
             broker: broker,
             controllers: KnownControllersHandler(state: state, controllers: common.controllers)
         )
-        let checks = PeerChecks(
+        var checks = PeerChecks(
             allowList: access.allowList,
             networks: access.networks,
             role: common.role,
@@ -177,6 +177,10 @@ public final class BrokerDaemon: Sendable {
             placeOf: { role, id in await Self.place(of: role, id, broker) },
             orders: parts.orders
         )
+        checks.members = { [common] in
+            let brokers = await broker.peerAddresses()
+            return brokers + (state.controllers + common.controllers).map(\.address)
+        }
         return PeerRequests(table + [RequestConfig(raftStream: streams)], checks: checks)
     }
 

@@ -1,3 +1,4 @@
+public import InterBrokerProtocol
 public import Model
 public import NIOCore
 
@@ -75,6 +76,8 @@ public struct BrokerOptions: Sendable {
     public var superUsers: [Principal]?
     /// How long a login counts before the client has to log in again; 0 for ever, the default.
     public var loginLifetime = TimeAmount.zero
+    /// The certificates that this daemon uses at present; default none.
+    public var certificates: @Sendable () -> [CertificateReport] = { [] }
     /// The client listener's limits.
     public var limits = ListenerLimits()
 

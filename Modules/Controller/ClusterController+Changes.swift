@@ -22,7 +22,10 @@ extension ClusterController {
             changes: page.changes,
             last: page.last,
             hasMore: page.hasMore,
-            forgotten: history.forgotten
+            forgotten: history.forgotten,
+            dropped: history.dropped.filter { $0.time >= request.since }.map {
+                .init(principal: $0.principal, count: $0.count, time: $0.time)
+            }
         )
     }
 

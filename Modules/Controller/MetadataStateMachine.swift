@@ -118,8 +118,11 @@ public final class MetadataStateMachine: StateMachine {
         do throws(MetadataError) {
             let metadata = try ClusterMetadata(json: snapshot)
             // What a later release has written differently must not end this controller.
-            let history = try? ChangeHistory(snapshot: snapshot)
-            store.replace(by: metadata, history ?? ChangeHistory(forgotten: metadata.version))
+            let room = store.historyBytesMax
+            let history =
+                (try? ChangeHistory(snapshot: snapshot, bytesMax: room))
+                ?? ChangeHistory(forgotten: metadata.version, bytesMax: room)
+            store.replace(by: metadata, history)
         } catch {
             // The daemon ends after this, and its log says which release is needed.
             fail(error, at: index)

@@ -64,10 +64,15 @@ public final class MetadataStore: Sendable {
         }
     }
 
-    private let state = Mutex(State())
+    private let state: Mutex<State>
+    /// The room for the history of changes.
+    let historyBytesMax: Int
 
     /// An empty store.
-    public init() {}
+    public init(historyBytesMax: Int = ChangeHistory.bytesMax) {
+        self.historyBytesMax = historyBytesMax
+        state = Mutex(State(history: ChangeHistory(bytesMax: historyBytesMax)))
+    }
 
     /// The metadata as it is now.
     public var metadata: ClusterMetadata { state.withLock { $0.metadata } }
@@ -111,6 +116,11 @@ public final class MetadataStore: Sendable {
             }
             return targets.sorted { $0.id < $1.id }
         }
+    }
+
+    /// The peer addresses of all controllers and brokers.
+    public var peerAddresses: [String] {
+        controllers.map(\.address) + metadata.brokers.map(\.peerAddress)
     }
 
     /// The address of a controller, from the metadata or else from the settings.

@@ -1,5 +1,5 @@
 public import InterBroker
-import InterBrokerProtocol
+public import InterBrokerProtocol
 public import Model
 
 /// Every request that the controller's peer listener answers, except Raft streams.
@@ -12,13 +12,19 @@ public func requestConfigs(
     directoryID: DirectoryID,
     controller: ClusterController,
     store: MetadataStore,
-    events: @escaping @Sendable (Int64) -> [String] = { _ in [] }
+    events: @escaping @Sendable (Int64) -> [String] = { _ in [] },
+    certificates: @escaping @Sendable () -> [CertificateReport] = { [] }
 ) -> [RequestConfig] {
     [
         RequestConfig(
             .controllerDiscover,
             .controller,
-            ControllerDiscoverHandler(id: id, directoryID: directoryID, store: store)
+            ControllerDiscoverHandler(
+                id: id,
+                directoryID: directoryID,
+                store: store,
+                certificates: certificates
+            )
         ),
         RequestConfig(
             .controllerVerify,

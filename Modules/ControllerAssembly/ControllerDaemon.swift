@@ -19,7 +19,7 @@ import Synchronization
 /// - Thread: any.
 public final class ControllerDaemon: Sendable {
     let common: CommonParts<ControllerSettings>
-    let store = MetadataStore()
+    let store: MetadataStore
     let clock = SystemControllerClock()
     let status: ControllerStatus
     let events: AsyncStream<ControllerEvent>
@@ -45,6 +45,7 @@ public final class ControllerDaemon: Sendable {
             id: start.settings.controllerID.rawValue,
             threads: .controller()
         )
+        store = MetadataStore(historyBytesMax: start.settings.changeHistoryBytes)
         status = ControllerStatus(start.settings.controllerID, store)
         (events, eventSink) = AsyncStream.makeStream(of: ControllerEvent.self)
     }
@@ -189,9 +190,10 @@ public final class ControllerDaemon: Sendable {
             directoryID: parts.raft.directory.directoryID,
             controller: parts.controller,
             store: store,
-            events: common.events.texts
+            events: common.events.texts,
+            certificates: { [common] in common.certificates.reports }
         )
-        let checks = PeerChecks(
+        var checks = PeerChecks(
             allowList: access.allowList,
             networks: access.networks,
             role: common.role,
@@ -202,6 +204,7 @@ public final class ControllerDaemon: Sendable {
             },
             placeOf: { [store] role, id in store.place(of: role, id) }
         )
+        checks.members = { [store] in store.peerAddresses }
         return PeerRequests(table + [RequestConfig(raftStream: streams)], checks: checks)
     }
 }

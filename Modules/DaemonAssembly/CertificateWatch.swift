@@ -1,4 +1,5 @@
 import Glibc
+public import InterBrokerProtocol
 public import Logging
 import Synchronization
 public import TLS
@@ -94,6 +95,19 @@ public final class CertificateWatch: Sendable {
     public var daysLeft: Int? {
         let ends = watched.withLock { $0 }.flatMap(Self.certificates).map(\.1.notAfter)
         return ends.min().map { Int((Double($0 - time(nil)) / 86_400).rounded(.down)) }
+    }
+
+    /// All certificates, as `martlet cert status` is told of them.
+    public var reports: [CertificateReport] {
+        watched.withLock { $0 }.flatMap(Self.certificates).map { purpose, certificate in
+            CertificateReport(
+                purpose: purpose,
+                name: certificate.commonName ?? certificate.subject,
+                issuer: certificate.issuer,
+                serial: certificate.serial,
+                notAfter: Int64(certificate.notAfter)
+            )
+        }
     }
 
     private var samples: [MetricSample] {

@@ -37,6 +37,18 @@ public struct ChangeList: Equatable, Sendable {
     public var changes: [ChangeDescription] = []
     /// Changes up to this version may be missing, because they are too old or too many.
     public var forgotten: Int64 = 0
+    /// Whose changes were forgotten before their time, because there was no room.
+    public var dropped: [Dropped] = []
+
+    /// Changes of one user that had no room.
+    public struct Dropped: Equatable, Sendable {
+        /// The user, such as `User:alice`; nil for the cluster itself.
+        public var principal: String?
+        /// How many they were.
+        public var count: Int64
+        /// When the last of them was made; milliseconds since 1970.
+        public var time: Int64
+    }
 }
 
 extension ClusterClient {
@@ -56,6 +68,10 @@ extension ClusterClient {
             }
             list.changes += page.changes.map { ChangeDescription($0) }
             list.forgotten = max(list.forgotten, page.forgottenVersion)
+            list.dropped = page.dropped.map { loss in
+                let principal = loss.principal.isEmpty ? nil : loss.principal
+                return .init(principal: principal, count: loss.changeCount, time: loss.time)
+            }
             guard page.hasMore, page.lastVersion > request.afterVersion else { return list }
             request.afterVersion = page.lastVersion
         }

@@ -142,6 +142,7 @@ extension ClusterClient {
             )
         }
         condition.isPartial = response.isPartial
+        condition.brokersWithoutListener = response.brokersWithoutListener
         return condition
     }
 
@@ -239,6 +240,13 @@ extension ClusterDescription {
 extension ClusterDescription {
     /// Whether the client may not see all of the cluster, so that what is wrong may be hidden.
     public var isPartial: Bool { brokers.contains { $0.condition?.isPartial == true } }
+
+    /// The brokers that are online and look as if they were away: they lack the listener that was
+    /// asked.
+    public var brokersWithoutListener: [Int32] {
+        let named = brokers.flatMap { $0.condition?.brokersWithoutListener ?? [] }
+        return Set(named).subtracting(brokers.map(\.id)).sorted()
+    }
 
     /// The brokers whose numbers another machine may take, by number.
     ///

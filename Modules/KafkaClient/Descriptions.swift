@@ -29,6 +29,8 @@ public struct BrokerCondition: Equatable, Sendable {
     public var hangingTransactions: [HangingTransaction] = []
     /// Whether it hides how it is, or some topics, because the client has no right to see them.
     public var isPartial = false
+    /// The brokers that are online, and that it leaves out since they lack the client's listener.
+    public var brokersWithoutListener: [Int32] = []
 
     /// Describes a broker's disk and data.
     public init(diskState: Int8 = 0, damagedCopies: Int = 0, releasedBrokers: [Int32] = []) {

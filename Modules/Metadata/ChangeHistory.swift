@@ -7,14 +7,19 @@ public import Model
 /// that is added or has lost its disk gets it with its first snapshot.
 ///
 /// - Shape: in a snapshot, the fields `changes` of the same JSON object, an array of
-///   ``ChangeRecord``, the oldest first, and `changes_forgotten`. Older releases pass over them.
+///   ``ChangeRecord``, the oldest first, `changes_forgotten` and `changes_dropped`. Older releases
+///   pass over them.
 public struct ChangeHistory: Equatable, Sendable {
-    /// So many bytes of JSON are kept; 4 MiB, which is enough for about 15,000 changes.
+    /// The usual room in bytes of JSON; 4 MiB, which is enough for about 15,000 changes.
     public static let bytesMax = 4 << 20
+    /// Of how many users it is known that changes were dropped.
+    private static let droppedMax = 100
 
     private struct Entry: Equatable {
         var version: MetadataVersion
         var time: Int64
+        var principal: String?
+        var kind: ChangeRecord.Kind
         var json: String
     }
 
@@ -23,6 +28,8 @@ public struct ChangeHistory: Equatable, Sendable {
     private let bytesMax: Int
     /// The version of the last change that was forgotten; 0 if none was.
     public private(set) var forgotten: MetadataVersion = 0
+    /// Whose changes were forgotten before their time; who has lost some last stands at the end.
+    public private(set) var dropped: [DroppedChanges] = []
 
     /// An empty history.
     ///
@@ -35,21 +42,72 @@ public struct ChangeHistory: Equatable, Sendable {
     /// How many changes there are.
     public var count: Int { entries.count }
 
-    /// Adds a change; forgets the oldest ones if there is no room.
+    /// Adds a change; drops others if there is no room.
     ///
     /// - Invariant: the versions rise.
     public mutating func append(_ record: ChangeRecord) {
         let json = record.json
-        entries.append(Entry(version: record.version, time: record.time, json: json))
+        entries.append(
+            Entry(
+                version: record.version,
+                time: record.time,
+                principal: record.principal,
+                kind: record.kind,
+                json: json
+            )
+        )
         bytes += json.utf8.count
-        guard bytes > bytesMax else { return }
-        // More than one at a time: the others move up in memory.
-        var (count, freed) = (0, 0)
-        while count < entries.count - 1, bytes - freed > bytesMax / 8 * 7 {
-            freed += entries[count].json.utf8.count
-            count += 1
+        while bytes > bytesMax, entries.count > 1 { dropSome() }
+    }
+
+    /// Drops old changes of the user who takes the most room, of the kind that takes most of that.
+    ///
+    /// So a flood of changes pushes out neither those of a user who has made fewer, nor the rights
+    /// that the same user has changed before.
+    private mutating func dropSome() {
+        let older = entries.dropLast()
+        let user = Self.largest(of: older) { $0.principal ?? "" }
+        let kind = Self.largest(of: older.lazy.filter { $0.principal ?? "" == user }) {
+            $0.kind.rawValue
         }
-        forget(first: count)
+        var loss = DroppedChanges(principal: user.isEmpty ? nil : user, count: 0, time: 0)
+        if let place = dropped.firstIndex(where: { $0.principal == loss.principal }) {
+            loss = dropped.remove(at: place)
+        }
+        // More than one at a time, since all are looked at for it.
+        let (enough, newest) = (bytesMax - bytesMax / 64, entries.count - 1)
+        var kept: [Entry] = []
+        kept.reserveCapacity(entries.count)
+        for (place, entry) in entries.enumerated() {
+            guard bytes > enough, entry.principal ?? "" == user, entry.kind.rawValue == kind,
+                place != newest
+            else {
+                kept.append(entry)
+                continue
+            }
+            bytes -= entry.json.utf8.count
+            forgotten = max(forgotten, entry.version)
+            (loss.count, loss.time) = (loss.count + 1, max(loss.time, entry.time))
+        }
+        entries = kept
+        dropped = (dropped + [loss]).suffix(Self.droppedMax)
+    }
+
+    /// The name whose entries take the most bytes.
+    private static func largest(of entries: some Sequence<Entry>, by name: (Entry) -> String)
+        -> String
+    {
+        // In order of names.
+        var sizes: [(name: String, bytes: Int)] = []
+        for entry in entries {
+            let own = name(entry)
+            let place = sizes.firstPosition { $0.name >= own }
+            if place == sizes.count || sizes[place].name != own {
+                sizes.insert((own, 0), at: place)
+            }
+            sizes[place].bytes += entry.json.utf8.count
+        }
+        return sizes.max { $0.bytes < $1.bytes }?.name ?? ""
     }
 
     /// Notes that nothing is known of the changes up to a version.
@@ -59,12 +117,13 @@ public struct ChangeHistory: Equatable, Sendable {
 
     /// Forgets what is older than a time, up to the first change that is not.
     public mutating func forget(before time: Int64) {
+        dropped.removeAll { $0.time < time }
         forget(first: entries.firstIndex { $0.time >= time } ?? entries.count)
     }
 
     private mutating func forget(first count: Int) {
         guard count > 0 else { return }
-        forgotten = entries[count - 1].version
+        forgotten = max(forgotten, entries[count - 1].version)
         bytes -= entries.prefix(count).reduce(0) { $0 + $1.json.utf8.count }
         entries.removeFirst(count)
     }
@@ -92,25 +151,38 @@ public struct ChangeHistory: Equatable, Sendable {
     }
 }
 
+/// Changes of one user that were forgotten before their time, because there was no room.
+public struct DroppedChanges: Codable, Equatable, Sendable {
+    /// The user, such as `User:alice`; nil for the cluster itself.
+    public var principal: String?
+    /// How many they were.
+    public var count: Int64
+    /// When the last of them was made; milliseconds since 1970.
+    public var time: Int64
+}
+
 // MARK: Snapshots
 
 extension ChangeHistory {
     private struct Part: Decodable {
         var changes: [ChangeRecord]?
         var forgotten: MetadataVersion?
+        var dropped: [DroppedChanges]?
         var version: MetadataVersion
 
         enum CodingKeys: String, CodingKey {
             case changes
             case version
             case forgotten = "changes_forgotten"
+            case dropped = "changes_dropped"
         }
     }
 
     /// Reads the history in a snapshot; one that knows nothing if an older release has written it.
-    public init(snapshot: [UInt8]) throws(MetadataError) {
-        self.init()
+    public init(snapshot: [UInt8], bytesMax: Int = ChangeHistory.bytesMax) throws(MetadataError) {
+        self.init(bytesMax: bytesMax)
         let part = try MetadataJSON.decode(Part.self, from: snapshot)
+        dropped = part.dropped ?? []
         for record in part.changes ?? [] { append(record) }
         forgotten = max(forgotten, part.forgotten ?? part.version)
     }
@@ -123,6 +195,8 @@ extension ChangeHistory {
         let end = snapshot.popLast()
         precondition(end == UInt8(ascii: "}"), "metadata that are no JSON object")
         snapshot.reserveCapacity(snapshot.count + bytes + entries.count + 64)
+        snapshot += #","changes_dropped":"#.utf8
+        snapshot += MetadataJSON.encode(dropped)
         snapshot += #","changes_forgotten":\#(forgotten),"changes":["#.utf8
         for (place, entry) in entries.enumerated() {
             if place > 0 { snapshot.append(UInt8(ascii: ",")) }

@@ -45,6 +45,8 @@ public struct ControllerSettings: Equatable, Sendable {
     /// `change_history_days`: for how long the controllers know who changed what; 0 to 3,650,
     /// default 90.
     public var changeHistoryDays: Int
+    /// `change_history_bytes`: the room for these changes; 64 KiB to 64 MiB, default 4 MiB.
+    public var changeHistoryBytes: Int
     /// `stop_wait_ms`: how long a stop waits for controllers whose quorum it would take away; 0 to
     /// 10 min, default 1 min.
     public var stopWait: Duration
@@ -103,6 +105,11 @@ public struct ControllerSettings: Equatable, Sendable {
             in: 1...200_000
         )
         changeHistoryDays = reader.integer("change_history_days", default: 90, in: 0...3_650)
+        changeHistoryBytes = reader.bytes(
+            "change_history_bytes",
+            default: 4 << 20,
+            in: (64 << 10)...(64 << 20)
+        )
         stopWait = reader.stopWait()
         log = reader.logSettings(
             walFileBytes: 8 << 20,

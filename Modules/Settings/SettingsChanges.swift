@@ -121,6 +121,7 @@ extension ControllerSettings {
         keys.compare("auto_upgrade_features", \.autoUpgradeFeatures)
         keys.compare("partitions_per_broker_max", \.partitionsPerBrokerMax)
         keys.compare("change_history_days", \.changeHistoryDays)
+        keys.compare("change_history_bytes", \.changeHistoryBytes)
         keys.compare("stop_wait_ms", \.stopWait)
         keys.compareLog(\.log)
         keys.compare("log_level", \.logLevel)

@@ -72,11 +72,11 @@ final class SettingsReader {
         guard let entry = entry(key) else { return nil }
         switch entry.value.content {
         case .mapping: return group(key)
-        case .scalar("true", isQuoted: false):
+        case .scalar("true", isQuoted: false), .scalar("on", isQuoted: false):
             let reader = SettingsReader([], prefix: "\(prefix)\(key).", problems: problems)
             groups.append(reader)
             return reader
-        case .scalar("false", isQuoted: false): return nil
+        case .scalar("false", isQuoted: false), .scalar("off", isQuoted: false): return nil
         default:
             refuse(entry, "true, false or a group of keys")
             return nil
@@ -168,11 +168,12 @@ final class SettingsReader {
         return value
     }
 
+    /// `true` or `false`; `on` and `off` mean the same.
     func flag(_ key: String, default standard: Bool) -> Bool {
         guard let entry = entry(key) else { return standard }
         switch entry.value.content {
-        case .scalar("true", isQuoted: false): return true
-        case .scalar("false", isQuoted: false): return false
+        case .scalar("true", isQuoted: false), .scalar("on", isQuoted: false): return true
+        case .scalar("false", isQuoted: false), .scalar("off", isQuoted: false): return false
         default:
             refuse(entry, "true or false")
             return standard

@@ -7,6 +7,8 @@ public enum AuditEvent: Sendable {
 
     /// The field that every line about a change of the metadata has: the version that it made.
     public static let changeField = "MARTLET_CHANGE"
+    /// The field of a refusal whose topic or user exists, so that the name is not made up.
+    public static let existsField = "MARTLET_EXISTS"
 
     /// The kind of a line, by its fields; nil if it does not belong to the audit.
     public init?(field: (String) -> String?) {

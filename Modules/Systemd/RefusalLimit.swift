@@ -5,6 +5,9 @@ import Logging
 /// Whoever guesses passwords or asks again and again must not fill the journal. Of each event, so
 /// many lines are written in a window for one principal at one address, for one address and for all
 /// together. What is left out is counted, and reported when the window is over.
+///
+/// A refusal cannot be hidden behind others: above these limits, the first one of each operation on
+/// each thing that exists is still written. Names that somebody makes up count as one thing.
 struct RefusalLimit {
     /// Who is counted; nil stands for anybody.
     private struct Key: Hashable {
@@ -12,6 +15,21 @@ struct RefusalLimit {
         var address: String?
         var principal: String?
     }
+
+    /// What somebody has tried.
+    private struct Attempt: Hashable {
+        var who: Key
+        var operation: String?
+        /// The resource if it exists, else only its kind.
+        var resource: String?
+    }
+
+    /// The most first attempts that are written above the limits, for one principal in a window.
+    ///
+    /// For logins it is one address.
+    static let firstLinesMax = 500
+    /// The same for all together.
+    private static let allFirstLinesMax = 2_000
 
     private struct Count {
         var lines = 0
@@ -32,6 +50,11 @@ struct RefusalLimit {
 
     /// Only lines that are written add keys, so that `eventLinesMax` limits their number, too.
     private var counts: [Key: Count] = [:]
+    /// The attempts of which a line was written.
+    private var told: Set<Attempt> = []
+    /// How many lines were written above the limits, by principal or address.
+    private var firstLines: [String: Int] = [:]
+    private var allFirstLines = 0
     private var windowEnd: ContinuousClock.Instant?
 
     init(
@@ -63,8 +86,10 @@ struct RefusalLimit {
             (Key(event: event, address: address), addressLinesMax),
             (Key(event: event), eventLinesMax),
         ]
+        let attempt = Self.attempt(entry, by: keys[0].0)
         for (key, most) in keys {
             guard var count = counts[key], count.lines >= most else { continue }
+            if let attempt, admitsFirst(attempt) { return true }
             count.left += 1
             if count.example == nil { count.example = entry }
             counts[key] = count
@@ -72,6 +97,31 @@ struct RefusalLimit {
             return false
         }
         for (key, _) in keys { counts[key, default: Count()].lines += 1 }
+        if let attempt { told.insert(attempt) }
+        return true
+    }
+
+    /// What a line tells of; nil for a login with a name that no user has.
+    private static func attempt(_ entry: LogEntry, by who: Key) -> Attempt? {
+        let exists = entry.value(of: AuditEvent.existsField) != nil
+        guard let resource = entry.value(of: "MARTLET_RESOURCE") else {
+            return exists ? Attempt(who: who) : nil
+        }
+        return Attempt(
+            who: who,
+            operation: entry.value(of: "MARTLET_OPERATION"),
+            resource: exists ? resource : String(resource.prefix { $0 != " " })
+        )
+    }
+
+    /// Whether a line above the limits is written, because none has told of the same attempt.
+    private mutating func admitsFirst(_ attempt: Attempt) -> Bool {
+        let who = (attempt.resource == nil ? attempt.who.address : attempt.who.principal) ?? ""
+        guard allFirstLines < Self.allFirstLinesMax,
+            firstLines[who, default: 0] < Self.firstLinesMax, told.insert(attempt).inserted
+        else { return false }
+        firstLines[who, default: 0] += 1
+        allFirstLines += 1
         return true
     }
 
@@ -90,6 +140,7 @@ struct RefusalLimit {
 
     private mutating func begin() {
         counts = [:]
+        (told, firstLines, allFirstLines) = ([], [:], 0)
         windowEnd = nil
         nextReport = nil
     }

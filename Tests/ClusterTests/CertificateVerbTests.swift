@@ -149,8 +149,13 @@ extension ClusterTests {
                 #expect(none.exit == .status(1), "\(none.report)")
                 #expect(none.output.contains("/empty/tls/server.crt"), "\(none.report)")
                 try writeFile("\(etc)/other.yaml", "listeners:\n  client: 127.0.0.1:9093\n")
+                let taken = try await desk.cert("install", folder, "--etc", etc)
+                #expect(taken.exit == .status(1), "\(taken.report)")
+                #expect(taken.errors.contains("would get port 9093"), "\(taken.report)")
+                let isUntouched = readFile("\(etc)/brokerd.yaml") == before
+                #expect(isUntouched && desk.mode("\(etc)/tls") == 0)
+                try writeFile("\(etc)/other.yaml", "listeners:\n  client: 127.0.0.1:9095\n")
                 let installed = try await desk.cert("install", folder, "--etc", etc)
-                #expect(installed.errors.contains("port 9093 of"), "\(installed.report)")
                 #expect(installed.isSuccess, "\(installed.report)")
                 #expect(installed.output.contains("systemctl restart"), "\(installed.report)")
                 let after = readFile("\(etc)/brokerd.yaml")
@@ -262,6 +267,21 @@ extension ClusterTests {
                     _ = try await desk.done("revoke", "admin")
                     let revoked = try await status("1")
                     #expect(revoked.output.contains("revoked"), "\(revoked.report)")
+                    // No daemon is named, and there are no settings that would name one.
+                    let all = try await cluster.tool(
+                        as: .admin,
+                        "cert",
+                        ["status", "--etc", desk.folder, "--out", desk.folder, "--within", "1"]
+                    )
+                    #expect(all.isSuccess, "\(all.report)")
+                    for (place, name) in [
+                        ("broker 1: peers", "broker-1"), ("broker 1: clients, HTTP", ""),
+                        ("controller 1: peers", "controller-1"),
+                        ("controller 1: authority of peers", ""),
+                    ] {
+                        let row = all.output.split(separator: "\n").first { $0.hasPrefix(place) }
+                        #expect(row?.contains(" \(name)") == true, "\(place): \(all.report)")
+                    }
                 }
             }
         }

@@ -48,7 +48,17 @@ def securing(binaries, home, promise, rate):
         # Certificates, and listeners beside the plain one.
         certificates = Certificates(cluster)
         certificates.install(peers="optional")
-        restart()
+        restart("broker1")
+        before = cluster.client, cluster.options
+        certificates.use()
+        status, said = cluster.run("cluster", "status", *cluster.options)
+        promise(
+            "at a listener that only one broker has yet, nobody is called away",
+            f"{status}: {said.splitlines()[0]}",
+            status == 77 and "missing on brokers 2" in said,
+        )
+        cluster.client, cluster.options = before
+        restart(*(name for name in shipped if name != "broker1"))
         warned = "optional" in cluster.lines("broker1")
         certificates.use()
         make_user(cluster, "app", PASSWORD)
@@ -57,7 +67,7 @@ def securing(binaries, home, promise, rate):
 
         # Daemons speak nothing but TLS, and rights count for all who have moved.
         cluster.change(r"^  mode: optional", "  mode: on")
-        cluster.change(r"^authorization: .*", "authorization: true", *BROKERS)
+        cluster.change(r"^authorization: .*", "authorization: on", *BROKERS)
         cluster.change(r'^(super_users: \["User:admin")\]', r'\1, "User:ANONYMOUS"]', *BROKERS)
         restart()
 

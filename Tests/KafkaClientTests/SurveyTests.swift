@@ -50,6 +50,14 @@ import Testing
         #expect(cluster.topics[0].partitions[0].inSync == [1, 2])
     }
 
+    @Test func `brokers that only lack the listener are known as such`() throws {
+        var views = [1, 2].map { view(of: $0, brokers: [1, 2], leader: 1) }
+        views[0].condition = BrokerCondition()
+        // It has not heard yet that broker 2 has the listener now.
+        views[0].condition?.brokersWithoutListener = [2, 3]
+        #expect(try #require(ClusterDescription(joining: views)).brokersWithoutListener == [3])
+    }
+
     @Test func `a survivor that repeats what it heard credits nobody`() throws {
         let cluster = try #require(ClusterDescription(joining: [view(of: 1, leader: 2)]))
         let partition = cluster.topics[0].partitions[0]

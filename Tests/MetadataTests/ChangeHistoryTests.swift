@@ -124,6 +124,32 @@ import Testing
         #expect(history.count == 0 && history.forgotten == 60)
     }
 
+    @Test func `a flood of changes pushes out only its own, and is named`() throws {
+        var history = ChangeHistory(bytesMax: 8 << 10)
+        func change(_ version: UInt64, by user: String, _ kind: ChangeRecord.Kind) {
+            var record = record(version, at: Int64(version))
+            (record.principal, record.kind) = ("User:\(user)", kind)
+            history.append(record)
+        }
+        for version in 1...5 as ClosedRange<UInt64> { change(version, by: "alice", .topicDeleted) }
+        change(6, by: "eve", .accessRulesChanged)
+        for version in 7...500 as ClosedRange<UInt64> { change(version, by: "eve", .topicDeleted) }
+        change(501, by: "alice", .topicDeleted)
+        let kept = try versions(history)
+        #expect(kept.prefix(6) == [1, 2, 3, 4, 5, 6] && kept.suffix(2) == [500, 501])
+        let last = kept[6] - 1
+        let loss = DroppedChanges(principal: "User:eve", count: Int64(last - 6), time: Int64(last))
+        #expect(history.dropped == [loss] && history.forgotten.rawValue == last && last > 400)
+        var cluster = Cluster.withBrokers(1)
+        try cluster.createTopic("orders", 1, [[1]])
+        let snapshot = history.snapshot(with: cluster.metadata)
+        #expect(try ChangeHistory(snapshot: snapshot, bytesMax: 8 << 10) == history)
+        history.forget(before: 3)
+        #expect(history.forgotten.rawValue == last, "it never goes back")
+        history.forget(before: 500)
+        #expect(history.dropped.isEmpty, "they would be too old by now")
+    }
+
     @Test func `a snapshot keeps it behind the metadata, which read the same`() throws {
         var cluster = Cluster.withBrokers(2)
         try cluster.createTopic("orders", 1, [[1, 2]])

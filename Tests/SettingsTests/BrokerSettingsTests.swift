@@ -171,7 +171,8 @@ private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
 
     @Test func `super users are written as User:NAME, and nobody needs rights by default`() throws {
         #expect(try BrokerSettings.parse(least).access.isEnforced == false)
-        let text = "authorization: true\nsuper_users: [\"User:admin\", \"User:b:c\"]\n"
+        #expect(try !BrokerSettings.parse(least + "authorization: off\n").access.isEnforced)
+        let text = "authorization: on\nsuper_users: [\"User:admin\", \"User:b:c\"]\n"
         let access = try BrokerSettings.parse(least + text).access
         #expect(access.isEnforced && access.superUsers == [Principal("admin"), Principal("b:c")])
         #expect(

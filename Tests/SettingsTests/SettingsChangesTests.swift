@@ -36,7 +36,7 @@ import Testing
         "stop_wait_ms": "7", "log_level": "debug", "auto_upgrade_features": "false",
         "auto_create_topics_per_second": "7", "record_validation": "headers",
         "partitions_per_broker_max": "7", "change_history_days": "7", "disk_low_percent": "7",
-        "disk_full_percent": "1",
+        "disk_full_percent": "1", "change_history_bytes": "2MiB",
         "disk_reserve_bytes": "2MiB", "auto_leader_rebalance": "false",
         "scrub_period_hours": "7", "shards": "7",
         "missing_directory_wait_ms": "7",

@@ -131,6 +131,29 @@ private final class StuckSink: LogSink {
         #expect(admitted(1, at: "10.0.0.1") == 1, "a new window")
     }
 
+    @Test func `one refusal cannot be hidden behind many others`() {
+        var limit = RefusalLimit()
+        let now = ContinuousClock.now
+        func isTold(_ operation: String, _ resource: String, exists: Bool = false) -> Bool {
+            var fields: Logger.Metadata = [
+                "message-id": "\(MessageID.accessDenied)", "MARTLET_PRINCIPAL": "User:eve",
+                "MARTLET_OPERATION": "\(operation)", "MARTLET_RESOURCE": "\(resource)",
+            ]
+            if exists { fields[AuditEvent.existsField] = "1" }
+            let entry = LogEntry(level: .notice, message: "no", metadata: fields, label: "l")
+            return limit.admits(entry, at: now)
+        }
+        #expect((0..<1_000).count { isTold("Delete", "Topic made-up-\($0)") } == 10)
+        #expect(isTold("Delete", "Topic salaries", exists: true))
+        #expect(!isTold("Delete", "Topic salaries", exists: true), "again it is only counted")
+        #expect(isTold("Read", "Topic salaries", exists: true))
+        #expect(isTold("Delete", "Group billing") && isTold("Alter", "Cluster kafka-cluster"))
+        let more = (0..<1_000).count { isTold("Read", "Topic t\($0)", exists: true) }
+        #expect(more == RefusalLimit.firstLinesMax - 4, "the journal cannot be filled that way")
+        _ = limit.lastReports()
+        #expect((0..<20).count { _ in isTold("Delete", "Topic salaries", exists: true) } == 10)
+    }
+
     @Test func `a window ends by itself when nothing was left out`() {
         var limit = RefusalLimit(linesMax: 1, window: .seconds(60))
         let now = ContinuousClock.now

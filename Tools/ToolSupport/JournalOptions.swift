@@ -1,5 +1,7 @@
 public import ArgumentParser
+import Glibc
 public import JournalHistory
+import NIOCore
 
 /// The options of verbs that read journals: whose, and how far back.
 public struct JournalOptions: ParsableArguments {
@@ -38,13 +40,18 @@ public struct JournalOptions: ParsableArguments {
         }
     }
 
+    /// Whether the command line says which journals are read.
+    public var areNamed: Bool { !(host.isEmpty && directory.isEmpty && file.isEmpty) }
+
     /// Reads all entries; what cannot be read is told of in the verb's name, and left out.
     ///
+    /// - Parameter machines: those that are read beside this one if no journals are named.
     /// - Throws: why a journal cannot be read, if there is not one entry.
-    public func read(for verb: String) throws -> [JournalEntry] {
+    public func read(for verb: String, orMachines machines: [String] = []) throws -> [JournalEntry]
+    {
         var entries: [JournalEntry] = []
         var failure: ToolFailure?
-        let sources = sources
+        let sources = sources(or: machines)
         for source in sources {
             let count = entries.count
             do {
@@ -63,11 +70,30 @@ public struct JournalOptions: ParsableArguments {
         return entries
     }
 
-    private var sources: [JournalSource] {
+    func sources(or machines: [String]) -> [JournalSource] {
         let since = JournalSource.journalTime(since)
         var sources = host.map { JournalSource.host($0, since: since) }
         sources += directory.map { .directory($0, since: since) }
         sources += file.map { .file($0) }
-        return sources.isEmpty ? [.local(since: since)] : sources
+        guard sources.isEmpty else { return sources }
+        let others = Set(machines).filter { Self.isHostName($0) && !Self.isThisMachine($0) }
+        return [.local(since: since)] + others.sorted().map { .host($0, since: since) }
+    }
+
+    /// Whether ssh takes a text for nothing but a machine's name: it comes from the cluster.
+    private static func isHostName(_ text: String) -> Bool {
+        !text.isEmpty && !text.hasPrefix("-")
+            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || ".:-_".contains($0)) }
+    }
+
+    /// Whether a host is this machine: only its own addresses can be bound.
+    private static func isThisMachine(_ host: String) -> Bool {
+        guard let address = try? SocketAddress.makeAddressResolvingHost(host, port: 0) else {
+            return false
+        }
+        let descriptor = socket(Int32(address.protocol.rawValue), Int32(SOCK_DGRAM.rawValue), 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) } == 0
     }
 }

@@ -19,7 +19,7 @@ public enum ToolStatus: Int32, Sendable {
     case unreachable = 69
     /// The tool itself is wrong.
     case bug = 70
-    /// The user may not see all of the cluster, so that nothing can be said of its health.
+    /// Not all of the cluster can be seen, so that nothing can be said of its health.
     case hidden = 77
 }
 

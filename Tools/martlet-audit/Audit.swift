@@ -16,13 +16,16 @@ struct Audit: ToolCommand {
         discussion: """
             Reads the journals of brokerd and controllerd, and compares what they tell of changes \
             with what the controllers keep themselves. What is only there, or otherwise, is \
-            marked, and the status is 1 then. Name every machine of the cluster with --host (read \
-            by ssh), or give it journals that were copied: what is in a journal that is not read \
-            looks as if it was missing. Times are this machine's.
+            marked, and the status is 1 then. It reads this machine's journal, and by ssh those \
+            of the cluster's other machines, unless journals are named. What is in a journal that \
+            is not read looks as if it was missing. Times are this machine's.
             """
     )
 
     @OptionGroup var journals: JournalOptions
+
+    @Flag(help: "Read only this machine's journal, with those that were gathered here.")
+    var local = false
 
     @Option(help: ArgumentHelp("Show only what this user did or wanted.", valueName: "name"))
     var user: String?
@@ -36,6 +39,9 @@ struct Audit: ToolCommand {
     private static let skewMilliseconds: Int64 = 60_000
 
     func validate() throws {
+        if local, journals.areNamed {
+            throw ValidationError("--local does not go with --host, --directory or --file")
+        }
         guard start == nil else { return }
         throw ValidationError("'\(journals.since)' is no time; one looks like \(TimeText.examples)")
     }
@@ -43,9 +49,9 @@ struct Audit: ToolCommand {
     func perform() async throws {
         let start = start ?? 0
         // First: what happens afterwards is in the journals, and not yet known here.
-        let known = await known(since: start)
+        let (known, hosts) = await ask(since: start)
         let trail = AuditTrail(
-            try journals.read(for: "martlet audit"),
+            try journals.read(for: "martlet audit", orMachines: hosts),
             known: known,
             since: (start + Self.skewMilliseconds) * 1_000
         )
@@ -66,21 +72,35 @@ struct Audit: ToolCommand {
         return TimeText.milliseconds(journals.since, now: Int64(now.tv_sec) * 1_000)
     }
 
-    private func known(since start: Int64) async -> AuditTrail.Known? {
+    /// What the controllers know, and the cluster's machines if their journals are to be read.
+    private func ask(since start: Int64) async -> (AuditTrail.Known?, hosts: [String]) {
+        var hosts: [String] = []
         do {
             let list = try await cluster.withClient("martlet-audit") { client in
-                try await client.changes(since: max(0, start - Self.skewMilliseconds))
+                if !local, !journals.areNamed {
+                    let quorum = try? await client.describeControllers(patiently: false)
+                    hosts = (quorum?.controllers ?? []).compactMap(\.address?.host)
+                    hosts += await client.brokerAddresses().values.map(\.host)
+                }
+                return try await client.changes(since: max(0, start - Self.skewMilliseconds))
             }
-            return AuditTrail.Known(
-                changes: list.changes.map(KnownChange.init),
-                forgotten: list.forgotten
-            )
+            for loss in list.dropped {
+                Terminal.say(
+                    "martlet audit: the controllers had no room for "
+                        + "\(Words.count(Int(clamping: loss.count), "change")) of "
+                        + "\(loss.principal ?? "the cluster itself"), the last from "
+                        + "\(JournalClock.full(loss.time &* 1_000)): these are not compared; "
+                        + "see change_history_bytes"
+                )
+            }
+            let changes = list.changes.map(KnownChange.init)
+            return (AuditTrail.Known(changes: changes, forgotten: list.forgotten), hosts)
         } catch {
             let reason = (error as? ToolFailure)?.message ?? "\(error)"
             Terminal.say(
                 "martlet audit: nothing is compared with what the controllers keep: \(reason)"
             )
-            return nil
+            return (nil, hosts)
         }
     }
 

@@ -33,7 +33,7 @@ struct DaemonFile {
 
     /// Adds the keys that are missing or off, or says which ones there are to add.
     ///
-    /// - Returns: whether the file has changed, or has to be changed by hand.
+    /// - Returns: whether the file has changed.
     func add(_ wanted: SettingsText, filesAt prefix: String) throws -> Bool {
         var new = settings
         let outcome = new.add(wanted, filesAt: prefix)
@@ -43,30 +43,33 @@ struct DaemonFile {
         }
         guard !outcome.changed.isEmpty else { return false }
         if let problem = try problem(with: new.text) {
-            Terminal.say("martlet cert install: \(path) stays as it is: \(problem)")
-            Terminal.put("\nIt needs:\n\(wanted.text)\n")
-            return true
+            Terminal.put("\n\(path) needs:\n\(wanted.text)\n")
+            throw ToolFailure(
+                .refused,
+                "\(path) stays as it is: \(problem)",
+                advice: "Mend that or add the lines above by hand, and run this again."
+            )
         }
         try write(new.text, to: path)
         Terminal.put("\(path) has got \(outcome.changed.joined(separator: ", "))\n")
         return true
     }
 
-    /// Warns of the ports that this file has got and that other settings in a folder use too.
-    func warnOfSharedPorts(_ wanted: SettingsText, in etc: String) throws {
-        let chosen = SettingsText(try SmallFiles.read(path) ?? "").ports.intersection(wanted.ports)
+    /// The ports that this file would get and that settings in a folder use already, in words.
+    func sharedPorts(_ wanted: SettingsText, in etc: String) -> [String] {
+        var new = settings
+        let outcome = new.add(wanted, filesAt: "\(DaemonFragment.folder)/")
+        guard outcome.changed.contains("client_listeners") else { return [] }
         // Several names may be links to one file.
-        var seen: Set<String> = [SmallFiles.whole(path)]
-        for name in SmallFiles.names(in: etc) where name.hasSuffix(".yaml") {
+        var seen: Set<String> = []
+        return SmallFiles.names(in: etc).filter { $0.hasSuffix(".yaml") }.flatMap {
+            name -> [String] in
             let other = "\(etc)/\(name)"
             guard seen.insert(SmallFiles.whole(other)).inserted,
                 let text = try? SmallFiles.read(other)
-            else { continue }
-            for port in SettingsText(text).ports.intersection(chosen).sorted() {
-                Terminal.say(
-                    "martlet cert install: warning: port \(port) of \(path) is also used by "
-                        + "\(other); change one of them, or only one of the two daemons can start"
-                )
+            else { return [] }
+            return SettingsText(text).ports.intersection(wanted.ports).sorted().map {
+                "\(path) would get port \($0), which \(other) uses"
             }
         }
     }

@@ -61,6 +61,8 @@ struct Install: ToolCommand {
 
     func perform() async throws {
         let files = try Self.files(in: folder)
+        let daemons = try daemons()
+        try refuseSharedPorts(daemons)
         let tls = "\(settingsFolder)/tls"
         let others = try files.filter { name, text in
             guard name.hasSuffix(".key"), let old = try SmallFiles.read("\(tls)/\(name)") else {
@@ -74,7 +76,6 @@ struct Install: ToolCommand {
                 throw ToolFailure(.refused, "nothing was changed")
             }
         }
-        let daemons = try daemons()
         // Otherwise a renewal would open the keys to the daemons' group again.
         let asCredentials =
             try credentials
@@ -177,6 +178,20 @@ struct Install: ToolCommand {
         }
     }
 
+    /// Refuses new listeners on ports that are taken: one of the two daemons could not start.
+    private func refuseSharedPorts(_ daemons: [Daemon]) throws {
+        let shared = daemons.flatMap {
+            $0.file?.sharedPorts(SettingsText($0.fragment), in: etc) ?? []
+        }
+        guard !shared.isEmpty else { return }
+        throw ToolFailure(
+            .refused,
+            "nothing was changed: \(shared.joined(separator: "; "))",
+            advice: "Free these ports. Or copy client_listeners from \(folder)/brokerd-N.yaml into "
+                + "the settings, with other ports: the next run keeps them."
+        )
+    }
+
     /// Adds what the daemons' settings lack, or prints it.
     ///
     /// - Parameter prefix: what stands before the name of a file in the settings.
@@ -195,7 +210,6 @@ struct Install: ToolCommand {
             }
             if try file.add(fragment, filesAt: prefix) { isChanged = true }
         }
-        for (_, text, file) in daemons { try file?.warnOfSharedPorts(SettingsText(text), in: etc) }
         return isChanged
     }
 }

@@ -8,13 +8,15 @@ import ToolSupport
 struct Status: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Shows which certificates end when: in files, and those that servers show.",
+        abstract: "Shows which certificates end when: in files, and in all daemons.",
         usage: "martlet cert status [<host:port> ...] [<option> ...]",
         discussion: """
-            It looks into /etc/martlet/tls and the folder of `martlet cert init`, and asks the \
-            brokers that the cluster names, the controllers of this machine's settings, and the \
-            addresses that are given. It ends with 1 if a certificate has ended or soon will, or \
-            if one that is installed or that a server shows is revoked.
+            It looks into /etc/martlet/tls and the folder of `martlet cert init`, and asks all \
+            brokers and controllers which certificates they use: for clients and HTTP, and for \
+            each other. That goes through the brokers' port for clients, and needs the right to \
+            describe the cluster. At the addresses that are given, and where a daemon does not \
+            tell, it looks at the certificate that the port shows. It ends with 1 if a \
+            certificate has ended or soon will, or if one that is installed or in use is revoked.
             """
     )
 
@@ -42,8 +44,8 @@ struct Status: ToolCommand {
     func perform() async throws {
         let now = Terminal.wallClockMilliseconds / 1_000
         var rows = files(now)
-        let (addresses, silence) = await addresses()
-        if let silence { Terminal.say("martlet cert status: \(silence)") }
+        let (daemons, addresses) = await askDaemons()
+        rows += daemons.flatMap { CertificateRow.rows(of: $0, now) }
         let answers = await withTaskGroup(of: CertificateRow.self) { group in
             for address in addresses {
                 group.addTask {
@@ -60,7 +62,7 @@ struct Status: ToolCommand {
         rows += answers.sorted { $0.place < $1.place }
         let revoked = revokedSerials()
         for index in rows.indices {
-            rows[index].isRevoked = rows[index].serial.map { revoked.contains($0.lowercased()) }
+            rows[index].isRevoked = rows[index].serial.map { revoked.contains(Self.plain($0)) }
         }
         if output.isJSON(cluster) {
             try Terminal.put(json: rows)
@@ -85,7 +87,12 @@ struct Status: ToolCommand {
         ]
         let lines = lists.compactMap { try? SmallFiles.read($0) }
             .flatMap { $0.split(separator: "\n") }
-        return Set(lines.map { $0.prefix(while: \.isHexDigit).lowercased() })
+        return Set(lines.map(Self.plain).filter { !$0.isEmpty })
+    }
+
+    /// The serial number that a text begins with, in one spelling.
+    private static func plain(_ text: some StringProtocol) -> String {
+        text.prefix(while: \.isHexDigit).drop { $0 == "0" }.lowercased()
     }
 
     private func show(_ rows: [CertificateRow]) {
@@ -127,28 +134,33 @@ struct Status: ToolCommand {
         }
     }
 
-    /// Listeners to ask, and why those of the cluster are not among them.
-    private func addresses() async -> (found: Set<Address>, silence: String?) {
-        var found = Set(address.compactMap { Address($0) })
+    /// What the daemons tell, and the listeners that have to be looked at beside that.
+    private func askDaemons() async -> ([DaemonCertificates], listeners: Set<Address>) {
+        var (daemons, brokers): ([DaemonCertificates], [Int32: Address]) = ([], [:])
+        do {
+            (daemons, brokers) = try await cluster.withClient("martlet-cert") { client in
+                _ = try await client.describe(topics: [])
+                let brokers = await client.brokerAddresses()
+                return (await client.certificates(of: brokers), brokers)
+            }
+        } catch {
+            let reason = (error as? ToolFailure)?.message ?? "\(error)"
+            Terminal.say("martlet cert status: the brokers are not asked: \(reason)")
+        }
+        func hasTold(_ id: Int32, isController: Bool) -> Bool {
+            daemons.contains { $0.id == id && $0.isController == isController && $0.problem == nil }
+        }
+        var listeners = Set(address.compactMap { Address($0) })
+        listeners.formUnion(brokers.filter { !hasTold($0.key, isController: false) }.values)
         for name in SmallFiles.names(in: etc) where name.hasSuffix(".yaml") {
             let path = "\(etc)/\(name)"
             let controllers =
                 (try? ControllerSettings.load(path: path))?.peers.controllers
                 ?? (try? BrokerSettings.load(path: path))?.peers.controllers ?? []
-            found.formUnion(controllers.map(\.address))
+            let silent = controllers.filter { !hasTold($0.id.rawValue, isController: true) }
+            listeners.formUnion(silent.map(\.address))
         }
-        do {
-            let brokers = try await cluster.withClient("martlet-cert") { client in
-                _ = try await client.describe(topics: [])
-                return await client.brokerAddresses()
-            }
-            found.formUnion(brokers.values)
-            return (found, nil)
-        } catch let failure as ToolFailure {
-            return (found, "the brokers are not asked: \(failure.message)")
-        } catch {
-            return (found, "the brokers are not asked: \(error)")
-        }
+        return (daemons, listeners)
     }
 }
 
@@ -172,12 +184,39 @@ struct CertificateRow: Encodable, Sendable {
         name = certificate.commonName
         issuer = certificate.issuerName
         serial = certificate.serial
-        ends = Day.text(certificate.validity.notAfter)
-        let seconds = certificate.validity.notAfter - now
+        setEnd(certificate.validity.notAfter, now)
+    }
+
+    /// The rows of what a daemon tells.
+    static func rows(of daemon: DaemonCertificates, _ now: Int64) -> [CertificateRow] {
+        let who = "\(daemon.isController ? "controller" : "broker") \(daemon.id)"
+        guard !daemon.certificates.isEmpty else {
+            return [CertificateRow(place: who, problem: daemon.problem ?? "it has no certificates")]
+        }
+        let uses = [
+            "server": daemon.isController ? "HTTP" : "clients, HTTP", "peer": "peers",
+            "server_ca": "authority of clients", "peer_ca": "authority of peers",
+        ]
+        return daemon.certificates.map { certificate in
+            let use = uses[certificate.purpose] ?? certificate.purpose
+            var row = CertificateRow(place: "\(who): \(use)", problem: nil)
+            (row.name, row.issuer) = (certificate.name, certificate.issuer)
+            row.serial = certificate.serial
+            row.setEnd(min(max(0, certificate.notAfter), latestEnd), now)
+            return row
+        }
+    }
+
+    /// The last second of the year 9999: no certificate can name a later one.
+    private static let latestEnd: Int64 = 253_402_300_799
+
+    private mutating func setEnd(_ end: Int64, _ now: Int64) {
+        ends = Day.text(end)
+        let seconds = end - now
         daysLeft = Int(seconds < 0 ? -1 + (seconds + 1) / 86_400 : seconds / 86_400)
     }
 
-    init(place: String, problem: String) {
+    init(place: String, problem: String?) {
         self.place = place
         self.problem = problem
     }

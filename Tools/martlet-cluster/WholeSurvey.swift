@@ -21,6 +21,15 @@ extension ClusterClient {
                     + "--operation describe describe-configs --on cluster '*'"
             )
         }
+        let unseen = cluster.brokersWithoutListener
+        guard unseen.isEmpty else {
+            throw ToolFailure(
+                .hidden,
+                "the cluster cannot be judged at this listener: it is missing on "
+                    + "\(unseen.count == 1 ? "broker" : "brokers") \(Words.list(unseen))",
+                advice: "Until they have it, name a port that all brokers have with --bootstrap."
+            )
+        }
         return cluster
     }
 }

@@ -1,4 +1,5 @@
 public import Logging
+import Metadata
 public import Model
 import Systemd
 
@@ -25,11 +26,13 @@ public struct AuditLog: Sendable {
     ///   - mechanism: how it wanted to log in, such as `SCRAM-SHA-512`.
     ///   - address: its IP address, without a port.
     ///   - reason: what was wrong, without any secret.
+    ///   - exists: whether there is such a user.
     public func loginRefused(
         principal: Principal?,
         mechanism: String,
         address: String,
-        reason: String
+        reason: String,
+        exists: Bool = false
     ) {
         let name = principal.map(\.description) ?? "a client"
         var fields: Logger.Metadata = [
@@ -38,6 +41,7 @@ public struct AuditLog: Sendable {
             "MARTLET_REASON": "\(reason)",
         ]
         if let principal { fields["MARTLET_PRINCIPAL"] = "\(principal)" }
+        if exists { fields[AuditEvent.existsField] = "1" }
         logger.notice(
             "Refused the login of \(name) at \(address) with \(mechanism): \(reason)",
             metadata: fields
@@ -46,23 +50,28 @@ public struct AuditLog: Sendable {
 
     /// A client wanted something that it may not do.
     ///
-    /// - Parameter rule: the access rule that denies it; nil if there is none that allows it.
+    /// - Parameters:
+    ///   - rule: the access rule that denies it; nil if there is none that allows it.
+    ///   - exists: whether the resource is known to exist.
     public func denied(
         principal: Principal,
         address: String,
         operation: AccessOperation,
         resource: AccessResource,
-        rule: AccessRule?
+        rule: AccessRule?,
+        exists: Bool = false
     ) {
         let reason = rule.map { "the rule is: \($0)" } ?? "no rule allows it"
+        var fields: Logger.Metadata = [
+            "message-id": "\(MessageID.accessDenied)", "MARTLET_PRINCIPAL": "\(principal)",
+            "MARTLET_ADDRESS": "\(address)", "MARTLET_OPERATION": "\(operation)",
+            "MARTLET_RESOURCE": "\(resource)",
+            "MARTLET_RULE": "\(rule.map(\.description) ?? "none")",
+        ]
+        if exists { fields[AuditEvent.existsField] = "1" }
         logger.notice(
             "\(principal) at \(address) may not \(operation) on \(resource): \(reason)",
-            metadata: [
-                "message-id": "\(MessageID.accessDenied)", "MARTLET_PRINCIPAL": "\(principal)",
-                "MARTLET_ADDRESS": "\(address)", "MARTLET_OPERATION": "\(operation)",
-                "MARTLET_RESOURCE": "\(resource)",
-                "MARTLET_RULE": "\(rule.map(\.description) ?? "none")",
-            ]
+            metadata: fields
         )
     }
 }
@@ -80,7 +89,8 @@ extension AuditLog {
             address: denial.peer,
             operation: denial.operation,
             resource: denial.resource,
-            rule: denial.rule
+            rule: denial.rule,
+            exists: denial.exists
         )
     }
 }
@@ -98,7 +108,8 @@ extension Broker {
             principal: login.user.map { Principal($0) },
             mechanism: login.mechanism.rawValue,
             address: peer,
-            reason: login.reason
+            reason: login.reason,
+            exists: login.user.flatMap { metadata.cluster.user($0) } != nil
         )
     }
 }

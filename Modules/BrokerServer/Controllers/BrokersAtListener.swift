@@ -25,6 +25,11 @@ struct BrokersAtListener {
     /// The same with those that are offline.
     var all: [(info: BrokerInfo, address: Address)] { addresses(metadata.cluster.brokers) }
 
+    /// The brokers that are online and are left out, since they have no such listener.
+    var withoutListener: [BrokerID] {
+        metadata.onlineBrokers.filter { $0.clientAddress(at: listener) == nil }.map(\.id)
+    }
+
     private func addresses(_ brokers: [BrokerInfo]) -> [(info: BrokerInfo, address: Address)] {
         brokers.compactMap { info in info.clientAddress(at: listener).map { (info, $0) } }
     }

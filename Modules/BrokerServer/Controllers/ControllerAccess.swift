@@ -17,9 +17,21 @@ public protocol ControllerAccess: AnyObject {
         for requester: Requester?,
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     )
+    /// Asks each controller which certificates it uses.
+    func askForCertificates(completion: @escaping ([ControllerCertificates]) -> Void)
 }
 
+/// What a controller says of its certificates, or why it does not.
+public typealias ControllerCertificates = (
+    id: Int32, certificates: Result<[CertificateReport], Refusal>
+)
+
 extension ControllerAccess {
+    /// Names no controllers.
+    public func askForCertificates(completion: @escaping ([ControllerCertificates]) -> Void) {
+        completion([])
+    }
+
     /// Asks the controller leader for something that this broker itself wants.
     func ask<Request: InterBrokerRequest>(
         _ request: Request,

@@ -11,6 +11,7 @@ public final class LinkAccess: ControllerAccess {
     private let link: ControllerLink
     private let eventLoop: any EventLoop
     private var asking = 0
+    private var certificateAskers: [([ControllerCertificates]) -> Void] = []
 
     /// Questions that wait for an answer; more are refused.
     private static let askingMax = 1_000
@@ -54,6 +55,23 @@ public final class LinkAccess: ControllerAccess {
                 let (access, completion) = bound.value
                 access.asking -= 1
                 completion(result)
+            }
+        }
+    }
+
+    /// Asks all controllers; who comes while they are being asked gets the same answers.
+    public func askForCertificates(completion: @escaping ([ControllerCertificates]) -> Void) {
+        eventLoop.preconditionInEventLoop()
+        guard certificateAskers.count < Self.askingMax else { return completion([]) }
+        certificateAskers.append(completion)
+        guard certificateAskers.count == 1 else { return }
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        Task { [link, eventLoop] in
+            let found = await link.certificates()
+            eventLoop.execute {
+                let askers = bound.value.certificateAskers
+                bound.value.certificateAskers = []
+                for asker in askers { asker(found) }
             }
         }
     }

@@ -270,6 +270,32 @@ public actor ControllerLink {
         return leader
     }
 
+    /// What each controller says of its certificates, in order of their numbers.
+    func certificates() async -> [ControllerCertificates] {
+        let communicator = communicator(within: configuration.patience)
+        let request = ControllerDiscoverRequest(wantsCertificates: true)
+        // The settings may still name controllers that were removed.
+        let known = state.controllers.isEmpty ? configuration.controllers : state.controllers
+        return await withTaskGroup(of: ControllerCertificates.self) { group in
+            for controller in known {
+                group.addTask {
+                    do throws(InterBrokerError) {
+                        let found = try await communicator.send(request, to: controller)
+                        let old = Refusal("its release does not tell")
+                        return (
+                            controller.id, found.certificates.map { .success($0) } ?? .failure(old)
+                        )
+                    } catch {
+                        return (controller.id, .failure(Refusal(error.description)))
+                    }
+                }
+            }
+            var answers: [ControllerCertificates] = []
+            for await answer in group { answers.append(answer) }
+            return answers.sorted { $0.id < $1.id }
+        }
+    }
+
     /// Whether a controller says that it leads itself, and none that is newer was heard of.
     private nonisolated func isLeader(_ answer: ControllerDiscoverResponse) -> Bool {
         answer.controllerID != nil && answer.controllerID == answer.leaderID

@@ -60,6 +60,13 @@ enum DescribeChangesHandler {
             change.text = record.text
             return change
         }
+        response.dropped = (page.dropped ?? []).map { loss in
+            var one = DescribeChangesResponse.DroppedChanges()
+            (one.principal, one.changeCount, one.time) = (
+                loss.principal ?? "", loss.count, loss.time
+            )
+            return one
+        }
         response.lastVersion = Int64(clamping: page.last.rawValue)
         response.hasMore = page.hasMore
         response.forgottenVersion = Int64(clamping: page.forgotten.rawValue)

@@ -1,3 +1,4 @@
+import InterBrokerProtocol
 import KafkaProtocol
 import Metadata
 import Model
@@ -50,6 +51,28 @@ enum DescribeClusterHandler {
         guard seesCluster else {
             return request.answer { response.write(to: &$0, version: request.version) }
         }
+        response.brokersWithoutListener = known.withoutListener.map(\.rawValue)
+        addCondition(to: &response, broker, request)
+        if body.includeCertificates > 0 {
+            let own = broker.options.certificates()
+            response.daemons = [daemon(broker.options.brokerID.rawValue, .success(own))]
+        }
+        guard body.includeCertificates > 1, let controllers = broker.controllers else {
+            return request.answer { response.write(to: &$0, version: request.version) }
+        }
+        controllers.askForCertificates { [response] found in
+            var response = response
+            response.daemons += found.map { daemon($0.id, $0.certificates, isController: true) }
+            request.answer { response.write(to: &$0, version: request.version) }
+        }
+    }
+
+    /// Adds how this broker is.
+    private static func addCondition(
+        to response: inout DescribeClusterResponse,
+        _ broker: Broker,
+        _ request: KafkaRequest
+    ) {
         response.diskState = broker.health.disk.rawValue
         response.damagedCopies = Int32(clamping: broker.health.damaged)
         response.crowdedDirectories = broker.health.crowdedDirectories
@@ -67,7 +90,26 @@ enum DescribeClusterHandler {
             }
             return one
         }
-        request.answer { response.write(to: &$0, version: request.version) }
+    }
+
+    private static func daemon(
+        _ id: Int32,
+        _ certificates: Result<[CertificateReport], Refusal>,
+        isController: Bool = false
+    ) -> DescribeClusterResponse.DescribedDaemon {
+        var daemon = DescribeClusterResponse.DescribedDaemon()
+        (daemon.id, daemon.isController) = (id, isController)
+        switch certificates {
+        case .failure(let refusal): daemon.problem = refusal.description
+        case .success(let reports):
+            daemon.certificates = reports.map { report in
+                var one = DescribeClusterResponse.DescribedDaemon.DescribedCertificate()
+                (one.purpose, one.name, one.issuer) = (report.purpose, report.name, report.issuer)
+                (one.serial, one.notAfter) = (report.serial, report.notAfter)
+                return one
+            }
+        }
+        return daemon
     }
 
     /// How many transactions that nobody ends an answer names.

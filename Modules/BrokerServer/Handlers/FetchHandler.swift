@@ -63,7 +63,8 @@ private struct WantedPartitions {
     private let request: KafkaRequest
     private var topic: FetchedTopic?
     private var hosted: HostedTopic?
-    private var mayRead = true
+    /// Why the client gets nothing of the topic; nil if it may read it.
+    private var refusal: KafkaError?
 
     init(_ broker: Broker, _ request: KafkaRequest) {
         self.broker = broker
@@ -81,11 +82,16 @@ private struct WantedPartitions {
             hosted = broker.hostedTopic(topic, request.connection)
             // Without a name the topic is unknown here, and there is nothing to protect.
             let name = hosted?.name ?? topic.name
-            mayRead = name.isEmpty || request.allows(.read, .topic(name))
+            let mayRead = name.isEmpty || request.allows(.read, .topic(name))
+            refusal = mayRead ? nil : .topicAuthorizationFailed
+            // An id that no topic has gets this error, so that of a hidden topic does, too.
+            if !mayRead, topic.id != .zero, !request.access.sees(.topic(name)) {
+                refusal = broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower
+            }
         }
         var item = FetchItem(topic, wanted)
-        guard mayRead else {
-            item.error = .topicAuthorizationFailed
+        if let refusal {
+            (item.error, item.isDenied) = (refusal, true)
             items.append(item)
             return partitions.append(nil)
         }
@@ -115,6 +121,8 @@ struct FetchItem: Sendable {
     /// The leader epoch of the last record that the client has, if it says so; else -1.
     let lastEpoch: Int32
     var error = KafkaError.none
+    /// Whether the client may not read the topic.
+    var isDenied = false
     /// Where the client's log and this one part, if they do.
     var divergence: EpochEnd?
     /// The replica that the client is to ask instead, since it is in the same rack.
@@ -148,9 +156,6 @@ struct FetchItem: Sendable {
     var bytes: Int {
         batches.reduce(records?.readableBytes ?? 0) { $0 + $1.count }
     }
-
-    /// Whether the client may not read the topic.
-    var isDenied: Bool { error == .topicAuthorizationFailed }
 
     /// Whether the client must hear something else than records, for which nobody waits.
     var hasNews: Bool { error != .none || divergence != nil || nearer != nil }

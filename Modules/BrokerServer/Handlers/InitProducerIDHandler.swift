@@ -17,7 +17,7 @@ enum InitProducerIDHandler {
         guard request.allowsIdempotence else {
             return answer(request, .failure(.clusterAuthorizationFailed))
         }
-        broker.producerIDs.next { id in
+        broker.nextProducerID(for: ProducerOwner(request.principal)) { id in
             let producer = id.map { ProducerIdentity(id: $0, epoch: 0) }
             answer(request, producer.map(Result.success) ?? .failure(.coordinatorNotAvailable))
         }
@@ -43,7 +43,8 @@ enum InitProducerIDHandler {
         let expected = ProducerIdentity(id: body.producerId, epoch: body.producerEpoch)
         let asked = TransactionRequest.initialize(
             timeoutMilliseconds: body.transactionTimeoutMs,
-            expected: body.producerId < 0 ? nil : expected
+            expected: body.producerId < 0 ? nil : expected,
+            user: request.access.isLimited ? request.principal.name : nil
         )
         broker.coordinate(asked, of: id, for: request) { result in
             let error = result.error(understoodFrom: 4, request)

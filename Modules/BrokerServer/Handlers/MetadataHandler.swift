@@ -35,10 +35,10 @@ enum MetadataHandler {
         let topics = (body.topics ?? []).compactMap(\.name).filter { access.sees(.topic($0)) }
         // What was made while this broker was away is known in a moment.
         broker.metadata.wait(
-            for: { canAnswer(body, broker.metadata) },
+            for: { knowsBrokers(broker, request) && canAnswer(body, broker.metadata) },
             atMost: rest(of: confirmationWait, request),
             then: {
-                guard broker.metadata.version > 0 else { return sendElsewhere(request) }
+                guard knowsBrokers(broker, request) else { return sendElsewhere(request) }
                 // And so is a successor: a client that heard of none would pause before it asks.
                 broker.metadata.wait(
                     for: { !topics.contains { broker.leaders.isElecting($0) } },
@@ -49,7 +49,13 @@ enum MetadataHandler {
         )
     }
 
-    /// Makes a client ask another of its bootstrap servers, because this broker knows no cluster.
+    /// Whether there is a broker that the client can be told of, at its listener.
+    private static func knowsBrokers(_ broker: Broker, _ request: KafkaRequest) -> Bool {
+        let listener = request.connection.listener.name
+        return broker.metadata.onlineBrokers.contains { $0.clientAddress(at: listener) != nil }
+    }
+
+    /// Makes a client ask another of its bootstrap servers, because this one knows no broker.
     ///
     /// With an empty answer it would go on asking here: clients prefer a connection that is open.
     /// - Source: KIP-1102.
@@ -96,8 +102,7 @@ enum MetadataHandler {
 
     /// Whether the answer is more than a guess.
     private static func canAnswer(_ body: MetadataRequest, _ metadata: MetadataCache) -> Bool {
-        guard !metadata.onlineBrokers.isEmpty else { return false }
-        return metadata.isConfirmed
+        metadata.isConfirmed
             || (body.topics ?? []).allSatisfy { topic in
                 guard let name = topic.name else {
                     return metadata.topic(TopicID(topic.topicId)) != nil

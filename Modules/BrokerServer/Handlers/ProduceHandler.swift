@@ -33,6 +33,15 @@ enum ProduceHandler {
                 hosted = broker.hostedTopic(produces.topicName(of: topic), request.connection)
             }
             guard mayWrite else { return produces.fail(part, .topicAuthorizationFailed) }
+            if broker.rights.rights != nil,
+                !request.ownsProducer(
+                    of: produces.parts[part].records,
+                    in: produces.topicName(of: topic)
+                )
+            {
+                let reason = "the producer id was given to somebody else"
+                return produces.fail(part, .clusterAuthorizationFailed, reason)
+            }
             let produce = PartitionProduce(
                 broker: broker,
                 produces: produces,

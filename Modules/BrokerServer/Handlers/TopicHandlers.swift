@@ -285,14 +285,16 @@ extension TopicHandlers {
         guard request.access.isLimited else { return nil }
         let id = topic.topicID ?? TopicID(.zero)
         let known = topic.topicID.flatMap { broker.metadata.topic($0)?.name.text }
-        guard let name = topic.name ?? known else {
-            // The controllers may know it already, and nobody there asks for rights.
+        let name = topic.name ?? known
+        if let name, request.allows(.delete, .topic(name)) { return nil }
+        let isVisible = name.map { request.access.sees(.topic($0)) } ?? false
+        guard let name, isVisible || topic.name != nil else {
+            // The id of a hidden topic is like one that no topic has. The controllers may know
+            // that one already, and nobody there asks for rights.
             let error: KafkaError =
                 broker.metadata.isConfirmed ? .unknownTopicID : .leaderNotAvailable
             return DeletedTopic(name: "", topicID: id, errorCode: error.rawValue)
         }
-        if request.allows(.delete, .topic(name)) { return nil }
-        let isVisible = request.access.sees(.topic(name))
         return DeletedTopic(
             name: isVisible ? name : "",
             topicID: id,

@@ -45,6 +45,8 @@ struct AccessDenial {
     let resource: AccessResource
     /// The rule that denies it; nil if no rule allows it.
     let rule: AccessRule?
+    /// Whether the resource is a topic that exists.
+    var exists = false
 }
 
 /// What one client may do, for a look at many things or in another place; nothing is counted.
@@ -113,7 +115,7 @@ extension KafkaRequest {
     }
 
     /// Counts a denial, and tells the audit of it; every denial passes here.
-    private func denied(
+    func denied(
         _ operation: AccessOperation,
         _ resource: AccessResource,
         _ rule: AccessRule?
@@ -127,7 +129,9 @@ extension KafkaRequest {
                 peer: connection.peer,
                 operation: operation,
                 resource: resource,
-                rule: rule
+                rule: rule,
+                exists: resource.kind == .topic
+                    && broker.metadata.topic(named: resource.name) != nil
             )
         )
     }

@@ -183,7 +183,7 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .userDeleted(let name): "user \(name) was deleted"
         case .unknownCertificate(let subject):
             "principal_rules make no user of the certificate's subject \"\(subject)\""
-        case .noCluster: "this broker has not joined a cluster yet, the client has to ask another"
+        case .noCluster: "no broker is known at this listener yet, the client has to ask another"
         case .idle: "idle for too long"
         case .shutdown: "the broker stops"
         }

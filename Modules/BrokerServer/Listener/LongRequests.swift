@@ -101,7 +101,7 @@ final class LongRequests {
         ready.removeAll { $0.isAbandoned }
         for long in left { long.end() }
         // The next part begins even if memory is short, so that no request waits for ever.
-        if partsUnderWay == 0 { beginNext() }
+        if partsUnderWay == 0, broker.eventLoop.now >= pauseEnd { beginNext() }
     }
 
     /// Lets the next part of a request begin when its turn comes.

@@ -40,6 +40,14 @@ extension Partition {
             }
             let startsAtZero = producer.kind == .transactional && produces.joinsByWriting(ticket)
             switch producers.check(producer, startsAtZero: startsAtZero) {
+            case .accept where producer.kind == .transactional && !isConfirmed:
+                // The client's rights were checked for the transactional id, not for the producer.
+                guard let owner = confirmations.transactionalID(of: producer.producerID) else {
+                    return confirm(batch, producer, acknowledgement, ticket)
+                }
+                guard owner == produces.transactionalID(of: ticket) else {
+                    return produces.end(ticket, .failed(.invalidProducerIDMapping))
+                }
             case .accept: break
             case .unconfirmed where !isConfirmed:
                 return confirm(batch, producer, acknowledgement, ticket)
@@ -103,9 +111,13 @@ extension Partition {
         _ acknowledgement: Acknowledgement,
         _ ticket: ProposalTicket
     ) {
+        // A plain batch only waits for others.
+        let id = produces.transactionalID(of: ticket) ?? ""
+        guard !id.isEmpty || producer.kind == .plain else {
+            return produces.end(ticket, .failed(.invalidRequest))
+        }
         let question = TransactionConfirmations.Question(
-            // A plain batch only waits for others.
-            transactionalID: produces.transactionalID(of: ticket) ?? "",
+            transactionalID: id,
             producerID: producer.producerID,
             epoch: producer.epoch,
             adds: produces.joinsByWriting(ticket)

@@ -38,6 +38,11 @@ public struct BrokerReference: Sendable {
         (try? await run { $0.peerAddress(of: id) }) ?? nil
     }
 
+    /// Where all brokers are reached by their peers.
+    public func peerAddresses() async -> [String] {
+        (try? await run { $0.metadata.cluster.brokers.map(\.peerAddress) }) ?? []
+    }
+
     /// Runs a body on the first event loop, which hears the controllers, and gives its result.
     public func run<Value: Sendable>(
         _ body: @escaping @Sendable (Broker) throws -> Value

@@ -64,11 +64,13 @@ final class ShareExchange {
     }
 
     private func look(up id: UniqueID) -> Result<TopicInfo, KafkaError> {
-        guard let topic = broker.metadata.topic(TopicID(id)) else {
-            return .failure(broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower)
-        }
+        let absent: KafkaError =
+            broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower
+        guard let topic = broker.metadata.topic(TopicID(id)) else { return .failure(absent) }
         guard request.allows(.read, .topic(topic.name.text)) else {
-            return .failure(.topicAuthorizationFailed)
+            // The id of a hidden topic is like one that no topic has.
+            let isVisible = request.access.sees(.topic(topic.name.text))
+            return .failure(isVisible ? .topicAuthorizationFailed : absent)
         }
         return topic.name.isInternal ? .failure(.invalidTopicException) : .success(topic)
     }

@@ -102,9 +102,15 @@ extension Partition {
         enter: @escaping (KafkaError) -> Void
     ) {
         guard leadership.isLeader, replica != nil else { return enter(.notLeaderOrFollower) }
+        guard !transactionalID.isEmpty else { return enter(.invalidRequest) }
         if !confirmations.contains(producerID), let known = producers.standing(of: producerID) {
             if epoch < known.epoch { return enter(.invalidProducerEpoch) }
-            if known.isOpen, epoch == known.epoch { return enter(.none) }
+            // The client's rights were checked for the transactional id, not for the producer.
+            if known.isOpen, epoch == known.epoch,
+                let owner = confirmations.transactionalID(of: producerID)
+            {
+                return enter(owner == transactionalID ? .none : .invalidProducerIDMapping)
+            }
         }
         let question = TransactionConfirmations.Question(
             transactionalID: transactionalID,
@@ -120,8 +126,10 @@ extension Partition {
         _ question: TransactionConfirmations.Question,
         _ enter: @escaping (KafkaError) -> Void
     ) {
-        let isWaiting = confirmations.contains(question.producerID)
-        guard isWaiting || !producers.transactions.isFull(with: confirmations.count) else {
+        let isCounted =
+            confirmations.contains(question.producerID)
+            || producers.standing(of: question.producerID)?.isOpen == true
+        guard isCounted || !producers.transactions.isFull(with: confirmations.count) else {
             return enter(.policyViolation)
         }
         switch confirmations.wait(for: question, enter) {

@@ -37,6 +37,8 @@ struct TransactionConfirmations {
 
     private var pending: [Int64: Pending] = [:]
     private var lastNumber: UInt64 = 0
+    /// The transactional id that each producer was confirmed for, until its marker comes.
+    private var confirmedIDs: [Int64: String] = [:]
 
     /// How many producers wait.
     var count: Int { pending.count }
@@ -46,13 +48,16 @@ struct TransactionConfirmations {
         !pending.isEmpty && pending[producerID] != nil
     }
 
+    /// Whose transaction a producer was confirmed for by this leader; nil if for none.
+    func transactionalID(of producerID: Int64) -> String? { confirmedIDs[producerID] }
+
     /// What became of something that is to wait.
     enum Wait: Equatable {
         /// It waits, and this must be asked now.
         case asks(Question, number: UInt64)
         /// It waits for an answer that is on its way.
         case waits
-        /// It does not: too much waits already.
+        /// It does not: too much waits already, or the answer will be about another transaction.
         case refused
     }
 
@@ -72,7 +77,11 @@ struct TransactionConfirmations {
             return .asks(question, number: lastNumber)
         }
         defer { pending[question.producerID] = known }
-        guard known.waiting.count < Self.waitingMax else { return .refused }
+        // A batch without a transaction names none, and only keeps its place.
+        let id = question.transactionalID
+        guard known.waiting.count < Self.waitingMax,
+            id.isEmpty || id == known.question.transactionalID
+        else { return .refused }
         known.waiting.append((question.epoch, enter))
         guard now > known.asked + Self.patience else { return .waits }
         (known.number, known.asked, known.isVoid) = (nextNumber(), now, false)
@@ -82,6 +91,7 @@ struct TransactionConfirmations {
     /// A marker of the producer is on its way into the log.
     mutating func void(_ producerID: Int64) {
         if !pending.isEmpty { pending[producerID]?.isVoid = true }
+        confirmedIDs[producerID] = nil
     }
 
     /// What an answer means.
@@ -104,6 +114,7 @@ struct TransactionConfirmations {
         guard let known = pending[producerID], known.number == number else { return .stale }
         guard error == .none, known.isVoid else {
             pending[producerID] = nil
+            if error == .none { confirmedIDs[producerID] = known.question.transactionalID }
             return .settled(known.question, known.waiting)
         }
         let next = nextNumber()
@@ -115,6 +126,7 @@ struct TransactionConfirmations {
 
     /// Hands out all that waits: nothing here will let it in.
     mutating func takeAll() -> [Waiting] {
+        if !confirmedIDs.isEmpty { confirmedIDs = [:] }
         guard !pending.isEmpty else { return [] }
         defer { pending = [:] }
         return pending.values.flatMap(\.waiting)

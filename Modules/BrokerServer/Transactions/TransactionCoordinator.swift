@@ -51,7 +51,9 @@ final class TransactionCoordinator {
                         retentionTime: shard.retentionTime
                     )
                 },
-                allocateProducerID: { [unowned broker] in broker.producerIDs.next($0) },
+                allocateProducerID: { [unowned broker] in
+                    broker.nextProducerID(for: .transactions, $0)
+                },
                 markers: broker.markers
             ),
             metrics: broker.metrics.registry,

@@ -72,6 +72,8 @@ struct TransactionMetadata: Equatable, Sendable {
     var started: Int64 = -1
     /// 2 if each transaction has an epoch of its own (KIP-890), else 0.
     var clientVersion: Int16 = 0
+    /// The user from whose share the id takes its room; nil if that one needed no rights.
+    var creator: String?
 
     /// The highest epoch that a client may get: one more must be left to fence it.
     static let epochMax = Int16.max - 1

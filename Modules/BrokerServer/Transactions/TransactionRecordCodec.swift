@@ -11,10 +11,12 @@ struct TransactionRecord: Equatable, Sendable {
 /// Turns records of `__transaction_state` into bytes and back.
 ///
 /// - Shape: Kafka's `TransactionLogKey` 0 and `TransactionLogValue` 1, each behind its version.
-///   What Kafka does not store is in a header: `martlet-last-epoch`, 2 bytes.
+///   What Kafka does not store is in headers: `martlet-last-epoch`, 2 bytes, and
+///   `martlet-creator`, a name.
 enum TransactionRecordCodec {
     private static let valueVersion: Int16 = 1
     private static let lastEpochHeader = Array("martlet-last-epoch".utf8)
+    private static let creatorHeader = Array("martlet-creator".utf8)
 
     /// Puts records into batches of about `bytesMax` at most, or of one record.
     ///
@@ -69,15 +71,23 @@ enum TransactionRecordCodec {
             return TransactionRecord(transactionalID: key.transactionalId, metadata: nil)
         }
         guard let value: TransactionLogValue = OffsetsRecordCodec.message(bytes),
-            let metadata = TransactionMetadata(value, lastEpoch: lastEpoch(in: record.headers))
+            var metadata = TransactionMetadata(value, lastEpoch: lastEpoch(in: record.headers))
         else { return nil }
+        let creator = record.headers.first { $0.key == creatorHeader }?.value
+        metadata.creator = creator.map { String(decoding: $0, as: UTF8.self) }
         return TransactionRecord(transactionalID: key.transactionalId, metadata: metadata)
     }
 
     private static func headers(of metadata: TransactionMetadata?) -> [Record.Header] {
-        guard let epoch = metadata?.lastEpoch, epoch >= 0 else { return [] }
-        let value = withUnsafeBytes(of: epoch.bigEndian) { Array($0) }
-        return [Record.Header(key: lastEpochHeader, value: value)]
+        var headers: [Record.Header] = []
+        if let epoch = metadata?.lastEpoch, epoch >= 0 {
+            let value = withUnsafeBytes(of: epoch.bigEndian) { Array($0) }
+            headers.append(Record.Header(key: lastEpochHeader, value: value))
+        }
+        if let creator = metadata?.creator {
+            headers.append(Record.Header(key: creatorHeader, value: Array(creator.utf8)))
+        }
+        return headers
     }
 
     private static func lastEpoch(in headers: [Record.Header]) -> Int16 {

@@ -5,8 +5,9 @@ import Model
 enum TransactionRequest: Equatable, Sendable {
     /// A client wants to be the producer from now on.
     ///
-    /// `expected` is who it has been, if it only wants a new epoch (KIP-360).
-    case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?)
+    /// `expected` is who it has been, if it only wants a new epoch (KIP-360). A new id takes
+    /// room from the share of `user`; nil if the client needs no rights.
+    case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?, user: String? = nil)
     /// The producer is about to write to partitions.
     case add(ProducerIdentity, PartitionsByTopic, clientVersion: Int16)
     /// Is a partition part of the transaction?
@@ -82,8 +83,8 @@ enum TransactionRules {
     ) -> TransactionStep {
         // Before everything else: a client knows its next epoch before it counts here.
         if let current, current.state.isPrepared { return .refuse(.concurrentTransactions) }
-        if case .initialize(let timeout, let expected) = request {
-            return initialize(current, timeout, expected, freshID, now)
+        if case .initialize(let timeout, let expected, let user) = request {
+            return initialize(current, timeout, expected, user, freshID, now)
         }
         guard let current else { return .refuse(.invalidProducerIDMapping) }
         switch request {
@@ -120,6 +121,7 @@ enum TransactionRules {
         _ current: TransactionMetadata?,
         _ timeout: Int32,
         _ expected: ProducerIdentity?,
+        _ user: String?,
         _ freshID: Int64?,
         _ now: Int64
     ) -> TransactionStep {
@@ -130,7 +132,8 @@ enum TransactionRules {
                 TransactionMetadata(
                     producer: producer,
                     timeoutMilliseconds: timeout,
-                    updated: now
+                    updated: now,
+                    creator: user
                 ),
                 TransactionAnswer(producer: producer)
             )

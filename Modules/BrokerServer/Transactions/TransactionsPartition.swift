@@ -84,8 +84,9 @@ final class TransactionsPartition {
 
     private weak var log: (any TransactionStateLog)?
     private let surroundings: Surroundings
-    /// The bytes of all ids in `store`.
-    private var idBytes = 0
+    /// What the ids in `store` take, and the new ones that are being written.
+    private var room = TransactionalIDRoom()
+    private var comingRoom = TransactionalIDRoom()
     /// The ids with a change under way, and whether it only adds partitions.
     private var changing: [String: Bool] = [:]
     private var parked: [String: Deque<Job>] = [:]
@@ -153,9 +154,12 @@ final class TransactionsPartition {
 extension TransactionsPartition {
     func replay(_ batch: [UInt8]) {
         unreadableRecords += TransactionRecordCodec.read(batch) {
-            let count = store.count
-            store[$0.transactionalID] = $0.metadata
-            idBytes += (store.count - count) * $0.transactionalID.utf8.count
+            let id = $0.transactionalID
+            let old = store[id].map(\.creator)
+            store[id] = $0.metadata
+            guard old != $0.metadata.map(\.creator) else { return }
+            if let old { room.add(-1, id, of: old) }
+            if let new = $0.metadata { room.add(1, id, of: new.creator) }
         }
     }
 
@@ -173,7 +177,7 @@ extension TransactionsPartition {
     }
 
     func restore(_ batches: [[UInt8]]) {
-        (store, idBytes) = ([:], 0)
+        (store, room) = ([:], TransactionalIDRoom())
         for batch in batches { replay(batch) }
     }
 
@@ -194,7 +198,7 @@ extension TransactionsPartition {
 
     func stopped() {
         unload(to: .away)
-        (store, idBytes) = ([:], 0)
+        (store, room) = ([:], TransactionalIDRoom())
     }
 
     /// Forgets what belongs to a term; whoever waits must look for the coordinator again.
@@ -235,8 +239,9 @@ extension TransactionsPartition {
         if let error = unavailable { return job.refuse(error) }
         let current = store[job.id]
         guard isFree(job.id) || isKnown(job, current) else { return park(job) }
-        let isFull = store.count >= settings.idsMax || idBytes >= settings.idBytesMax
-        if current == nil, isFull, case .initialize = job.request {
+        if current == nil, case .initialize(_, _, let user) = job.request,
+            !room.hasRoom(for: user, besides: comingRoom, settings)
+        {
             return job.refuse(.policyViolation)
         }
         let now = surroundings.clock().unixMilliseconds
@@ -335,7 +340,10 @@ extension TransactionsPartition {
             timestamp: surroundings.clock().unixMilliseconds
         )
         changing[id] = next?.state == .ongoing
+        let (added, creator) = (store[id] == nil ? 1 : 0, next?.creator)
+        comingRoom.add(added, id, of: creator)
         log.append(batches[0]) { [weak self] outcome in
+            self?.comingRoom.add(-added, id, of: creator)
             guard let self, self.phase == .active(term) else { return completion(.notCoordinator) }
             self.changing[id] = nil
             var error: KafkaError?

@@ -8,6 +8,7 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
     let id: ControllerID
     let directoryID: DirectoryID
     let store: MetadataStore
+    var certificates: @Sendable () -> [CertificateReport] = { [] }
 
     func handle(
         _ request: ControllerDiscoverRequest,
@@ -35,7 +36,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
                 store.metadata.controllerIncarnations.map { ("\($0.id)", $0.last) },
                 uniquingKeysWith: { first, _ in first }
             ),
-            featureLevel: FeatureLevel.newest
+            featureLevel: FeatureLevel.newest,
+            certificates: request.wantsCertificates == true ? certificates() : nil
         )
     }
 }

@@ -31,6 +31,23 @@ public struct ControllerDescribeChangesRequest: InterBrokerRequest {
 
 /// A page of changes.
 public struct ControllerDescribeChangesResponse: Codable, Equatable, Sendable {
+    /// Changes of one user that were forgotten before their time, because there was no room.
+    public struct Dropped: Codable, Equatable, Sendable {
+        /// The user; nil for the cluster itself.
+        public var principal: String?
+        /// How many they were.
+        public var count: Int64
+        /// When the last of them was made; milliseconds since 1970.
+        public var time: Int64
+
+        /// Makes a value from its fields.
+        public init(principal: String?, count: Int64, time: Int64) {
+            self.principal = principal
+            self.count = count
+            self.time = time
+        }
+    }
+
     /// The JSON text of each change, in order.
     public var changes: [String]
     /// The version up to which this page goes: where the next one begins.
@@ -42,18 +59,22 @@ public struct ControllerDescribeChangesResponse: Codable, Equatable, Sendable {
     /// The events that were asked for, each as ActivityLog stores it, in Base64; nil from a release
     /// before 0.9.0.
     public var events: [String]?
+    /// Whose changes since the time that was asked for had no room; nil from older releases.
+    public var dropped: [Dropped]?
 
     /// Makes a value from its fields.
     public init(
         changes: [String],
         last: MetadataVersion,
         hasMore: Bool,
-        forgotten: MetadataVersion
+        forgotten: MetadataVersion,
+        dropped: [Dropped]? = nil
     ) {
         self.changes = changes
         self.last = last
         self.hasMore = hasMore
         self.forgotten = forgotten
+        self.dropped = dropped
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -62,5 +83,6 @@ public struct ControllerDescribeChangesResponse: Codable, Equatable, Sendable {
         case hasMore = "has_more"
         case forgotten
         case events
+        case dropped
     }
 }

@@ -8,8 +8,15 @@ public struct ControllerDiscoverRequest: InterBrokerRequest {
     /// The number before the frame.
     public static let type = InterBrokerRequestType.controllerDiscover
 
-    /// Makes a value; it has no fields.
-    public init() {}
+    /// Whether a controller is to tell of its certificates, too.
+    public var wantsCertificates: Bool?
+
+    /// Makes a value from its fields.
+    public init(wantsCertificates: Bool? = nil) { self.wantsCertificates = wantsCertificates }
+
+    private enum CodingKeys: String, CodingKey {
+        case wantsCertificates = "wants_certificates"
+    }
 }
 
 /// What a daemon knows of the controllers.
@@ -38,6 +45,8 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
     public var incarnations: [String: UInt32]
     /// The highest feature level that it knows; nil from releases that know only the first.
     public var featureLevel: Int?
+    /// The certificates that it uses; nil unless they were asked for, and from older releases.
+    public var certificates: [CertificateReport]?
 
     /// Makes a value from its fields.
     public init(
@@ -52,7 +61,8 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         nodeID: NodeID? = nil,
         replicas: [ControllerPlace] = [],
         incarnations: [String: UInt32] = [:],
-        featureLevel: Int? = nil
+        featureLevel: Int? = nil,
+        certificates: [CertificateReport]? = nil
     ) {
         self.controllerID = controllerID
         self.clusterID = clusterID
@@ -66,6 +76,7 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         self.replicas = replicas
         self.incarnations = incarnations
         self.featureLevel = featureLevel
+        self.certificates = certificates
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -81,6 +92,7 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         case replicas
         case incarnations
         case featureLevel = "feature_level"
+        case certificates
     }
 
     /// Reads the fields; missing ones get their defaults.
@@ -99,6 +111,7 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         incarnations =
             try fields.decodeIfPresent([String: UInt32].self, forKey: .incarnations) ?? [:]
         featureLevel = try fields.decodeIfPresent(Int.self, forKey: .featureLevel)
+        certificates = try fields.decodeIfPresent([CertificateReport].self, forKey: .certificates)
     }
 }
 

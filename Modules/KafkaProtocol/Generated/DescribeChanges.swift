@@ -50,6 +50,8 @@ public struct DescribeChangesResponse: KafkaMessage {
     public var hasMore: Bool = false
     /// `forgottenVersion`, in all versions.
     public var forgottenVersion: Int64 = 0
+    /// `dropped`, in all versions.
+    public var dropped: [DroppedChanges] = []
 
     /// All fields at their defaults.
     public init() {}
@@ -64,7 +66,18 @@ public struct DescribeChangesResponse: KafkaMessage {
         lastVersion = try reader.readInteger(as: Int64.self)
         hasMore = try reader.readBool()
         forgottenVersion = try reader.readInteger(as: Int64.self)
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 10000:
+                    dropped = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try DroppedChanges(reading: &inner, version: version) }
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -77,7 +90,17 @@ public struct DescribeChangesResponse: KafkaMessage {
         writer.writeInteger(lastVersion)
         writer.writeBool(hasMore)
         writer.writeInteger(forgottenVersion)
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (dropped == [] ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if dropped != [] {
+                writer.writeTaggedField(10000) {
+                    (body: inout KafkaWriter) in
+                    body.writeArray(dropped, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
+                }
+            }
+        }
     }
 
     /// One of `changes`.
@@ -127,6 +150,37 @@ public struct DescribeChangesResponse: KafkaMessage {
             writer.writeString(operation, flexible: flexible)
             writer.writeString(resource, flexible: flexible)
             writer.writeString(text, flexible: flexible)
+            if flexible { writer.writeUnsignedVarint(0) }
+        }
+    }
+
+    /// One of `dropped`.
+    public struct DroppedChanges: Equatable, Sendable {
+        /// `principal`, in all versions.
+        public var principal: String = ""
+        /// `changeCount`, in all versions.
+        public var changeCount: Int64 = 0
+        /// `time`, in all versions.
+        public var time: Int64 = 0
+
+        /// All fields at their defaults.
+        public init() {}
+
+        /// Reads the fields of a version; the version must be in range.
+        public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+            let flexible = true
+            principal = try reader.readString(flexible: flexible)
+            changeCount = try reader.readInteger(as: Int64.self)
+            time = try reader.readInteger(as: Int64.self)
+            if flexible { try reader.skipTaggedFields() }
+        }
+
+        /// Writes the fields of a version; the version must be in range.
+        public func write(to writer: inout KafkaWriter, version: Int16) {
+            let flexible = true
+            writer.writeString(principal, flexible: flexible)
+            writer.writeInteger(changeCount)
+            writer.writeInteger(time)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

@@ -12,6 +12,8 @@ public struct DescribeClusterRequest: KafkaMessage {
     public var endpointType: Int8 = 1
     /// `includeFencedBrokers`, in versions 2 to 2.
     public var includeFencedBrokers: Bool = false
+    /// `includeCertificates`, in all versions.
+    public var includeCertificates: Int8 = 0
 
     /// All fields at their defaults.
     public init() {}
@@ -26,7 +28,18 @@ public struct DescribeClusterRequest: KafkaMessage {
         if version >= 2 {
             includeFencedBrokers = try reader.readBool()
         }
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 10000:
+                    includeCertificates = try field.reader.readInteger(as: Int8.self)
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -39,7 +52,17 @@ public struct DescribeClusterRequest: KafkaMessage {
         if version >= 2 {
             writer.writeBool(includeFencedBrokers)
         }
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (includeCertificates == 0 ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if includeCertificates != 0 {
+                writer.writeTaggedField(10000) {
+                    (body: inout KafkaWriter) in
+                    body.writeInteger(includeCertificates)
+                }
+            }
+        }
     }
 }
 
@@ -78,6 +101,10 @@ public struct DescribeClusterResponse: KafkaMessage {
     public var hangingTransactions: [HangingTransaction] = []
     /// `isPartial`, in all versions.
     public var isPartial: Bool = false
+    /// `brokersWithoutListener`, in all versions.
+    public var brokersWithoutListener: [Int32] = []
+    /// `daemons`, in all versions.
+    public var daemons: [DescribedDaemon] = []
 
     /// All fields at their defaults.
     public init() {}
@@ -121,6 +148,12 @@ public struct DescribeClusterResponse: KafkaMessage {
                 case 10006:
                     isPartial = try field.reader.readBool()
                     try field.reader.expectEnd()
+                case 10010:
+                    brokersWithoutListener = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try inner.readInteger(as: Int32.self) }
+                    try field.reader.expectEnd()
+                case 10011:
+                    daemons = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try DescribedDaemon(reading: &inner, version: version) }
+                    try field.reader.expectEnd()
                 default: break
                 }
             }
@@ -142,7 +175,7 @@ public struct DescribeClusterResponse: KafkaMessage {
         writer.writeInteger(clusterAuthorizedOperations)
         if flexible {
             // A tag whose value is the default is not written: old clients mis-skip tags.
-            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1)
+            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1)
             writer.writeUnsignedVarint(count)
             if diskState != 0 {
                 writer.writeTaggedField(10000) {
@@ -184,6 +217,18 @@ public struct DescribeClusterResponse: KafkaMessage {
                 writer.writeTaggedField(10006) {
                     (body: inout KafkaWriter) in
                     body.writeBool(isPartial)
+                }
+            }
+            if brokersWithoutListener != [] {
+                writer.writeTaggedField(10010) {
+                    (body: inout KafkaWriter) in
+                    body.writeArray(brokersWithoutListener, flexible: flexible) { inner, item in inner.writeInteger(item) }
+                }
+            }
+            if daemons != [] {
+                writer.writeTaggedField(10011) {
+                    (body: inout KafkaWriter) in
+                    body.writeArray(daemons, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
                 }
             }
         }
@@ -268,6 +313,80 @@ public struct DescribeClusterResponse: KafkaMessage {
             writer.writeInteger(startOffset)
             writer.writeString(transactionalId, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
+        }
+    }
+
+    /// One of `daemons`.
+    public struct DescribedDaemon: Equatable, Sendable {
+        /// `isController`, in all versions.
+        public var isController: Bool = false
+        /// `id`, in all versions.
+        public var id: Int32 = 0
+        /// `problem`, in all versions.
+        public var problem: String = ""
+        /// `certificates`, in all versions.
+        public var certificates: [DescribedCertificate] = []
+
+        /// All fields at their defaults.
+        public init() {}
+
+        /// Reads the fields of a version; the version must be in range.
+        public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+            let flexible = true
+            isController = try reader.readBool()
+            id = try reader.readInteger(as: Int32.self)
+            problem = try reader.readString(flexible: flexible)
+            certificates = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try DescribedCertificate(reading: &inner, version: version) }
+            if flexible { try reader.skipTaggedFields() }
+        }
+
+        /// Writes the fields of a version; the version must be in range.
+        public func write(to writer: inout KafkaWriter, version: Int16) {
+            let flexible = true
+            writer.writeBool(isController)
+            writer.writeInteger(id)
+            writer.writeString(problem, flexible: flexible)
+            writer.writeArray(certificates, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
+            if flexible { writer.writeUnsignedVarint(0) }
+        }
+
+        /// One of `certificates`.
+        public struct DescribedCertificate: Equatable, Sendable {
+            /// `purpose`, in all versions.
+            public var purpose: String = ""
+            /// `name`, in all versions.
+            public var name: String = ""
+            /// `issuer`, in all versions.
+            public var issuer: String = ""
+            /// `serial`, in all versions.
+            public var serial: String = ""
+            /// `notAfter`, in all versions.
+            public var notAfter: Int64 = 0
+
+            /// All fields at their defaults.
+            public init() {}
+
+            /// Reads the fields of a version; the version must be in range.
+            public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+                let flexible = true
+                purpose = try reader.readString(flexible: flexible)
+                name = try reader.readString(flexible: flexible)
+                issuer = try reader.readString(flexible: flexible)
+                serial = try reader.readString(flexible: flexible)
+                notAfter = try reader.readInteger(as: Int64.self)
+                if flexible { try reader.skipTaggedFields() }
+            }
+
+            /// Writes the fields of a version; the version must be in range.
+            public func write(to writer: inout KafkaWriter, version: Int16) {
+                let flexible = true
+                writer.writeString(purpose, flexible: flexible)
+                writer.writeString(name, flexible: flexible)
+                writer.writeString(issuer, flexible: flexible)
+                writer.writeString(serial, flexible: flexible)
+                writer.writeInteger(notAfter)
+                if flexible { writer.writeUnsignedVarint(0) }
+            }
         }
     }
 }

@@ -75,6 +75,53 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the id of a hidden topic is refused like one that no topic has`() async throws {
+        let broker = try await Self.start()
+        try await broker.createTopic("theirs")
+        let client = try await broker.client()
+        let id = try await broker.reference.run { $0.metadata.topics[0].topicID.id }
+        func errors(_ id: UniqueID) async throws -> [Int16] {
+            var fetch = ServingTests.fetchRequest("", 0)
+            fetch.topics[0].topicId = id
+            var delete = DeleteTopicsRequest()
+            delete.topics = [AccessSamples.with(.init()) { $0.topicId = id }]
+            let read = try await client.call(.fetch, 13, fetch, FetchResponse.self)
+            let deleted = try await client.call(.deleteTopics, 6, delete, DeleteTopicsResponse.self)
+            return read.responses.flatMap(\.partitions).map(\.errorCode)
+                + deleted.responses.map(\.errorCode)
+        }
+        #expect(try await errors(UniqueID(high: 9, low: 9)) == [100, 100])
+        #expect(try await errors(id) == [100, 100])
+        try await Self.set(broker, Self.allow(.describe, .topic("theirs")))
+        #expect(try await errors(id) == [29, 29])
+        try await broker.stop()
+    }
+
+    @Test(arguments: [1, 3])
+    func `nobody writes under the producer id of another user`(_ shards: Int) async throws {
+        let broker = try await Self.start(shards: shards)
+        try await broker.createTopic("t")
+        try await Self.set(broker, Self.allow(.write, .topic("t")))
+        let client = try await broker.client()
+        func write(as producer: Int64) async throws -> Int16 {
+            let batch = testBatch(["a"], producer: (producer, 5, 0))
+            let request = ServingTests.produceRequest("t", 0, batch)
+            return try await client.call(.produce, 9, request, ProduceResponse.self)
+                .responses[0].partitionResponses[0].errorCode
+        }
+        var request = InitProducerIdRequest()
+        request.transactionalId = nil
+        let own = try await client.call(.initProducerID, 4, request, InitProducerIdResponse.self)
+        #expect(ProducerOwner(of: own.producerId) == ProducerOwner(.anonymous))
+        #expect(try await write(as: own.producerId) == 0)
+        #expect(try await write(as: ProducerOwner(Principal("alice")).producerID(7)) == 31)
+        #expect(try await write(as: ProducerOwner.transactions.producerID(8)) == 31)
+        #expect(try await write(as: 9) == 0, "it was given before rights were needed")
+        #expect(ProducerOwner.transactions.producerID(1 << 36) == 1 << 36)
+        #expect(ProducerOwner(of: -1) == nil && own.producerId < 1 << 53)
+        try await broker.stop()
+    }
+
     @Test func `who may not see all of the cluster is told so`() async throws {
         let broker = try await Self.start()
         try await broker.createTopic("mine")

@@ -32,7 +32,8 @@ import Testing
                 changes: [record.json, "{}"],
                 last: request.after + 1,
                 hasMore: true,
-                forgotten: MetadataVersion(UInt64(request.since))
+                forgotten: MetadataVersion(UInt64(request.since)),
+                dropped: [.init(principal: "User:eve", count: 9, time: 4)]
             )
         }
         try await broker.reference.run { broker in
@@ -49,6 +50,7 @@ import Testing
         )
         #expect(page.errorCode == 0 && page.lastVersion == 7 && page.hasMore)
         #expect(page.forgottenVersion == 3)
+        #expect(page.dropped.map { "\($0.principal) \($0.changeCount)" } == ["User:eve 9"])
         #expect(page.changes.count == 1, "what cannot be read is left out")
         let change = try #require(page.changes.first)
         #expect(change.metadataVersion == 7 && change.time == 5 && change.kind == "topicDeleted")

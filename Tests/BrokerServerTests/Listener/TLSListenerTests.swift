@@ -183,7 +183,7 @@ extension TestClient {
             DescribeClusterResponse.self
         )
         #expect(cluster.brokers.map(\.host) == ["b1.inside"])
-        #expect(cluster.controllerId == 1)
+        #expect(cluster.controllerId == 1 && cluster.brokersWithoutListener == [2])
         var question = FindCoordinatorRequest()
         question.coordinatorKeys = ["group"]
         let found = try await inside.call(
@@ -195,6 +195,18 @@ extension TestClient {
         #expect(found.coordinators.map(\.host) == ["b1.inside"])
         await usual.close()
         await inside.close()
+        try await broker.stop()
+    }
+
+    @Test func `clients of a listener that the metadata do not know are sent elsewhere`()
+        async throws
+    {
+        let broker = try await TestBroker.start()
+        let port = try await broker.listen(as: ClientListener(name: "new"))
+        let client = try await TestClient.connect(port: port)
+        let answer = try await client.call(.metadata, 13, MetadataRequest(), MetadataResponse.self)
+        #expect(answer.errorCode == KafkaError.rebootstrapRequired.rawValue)
+        await client.close()
         try await broker.stop()
     }
 

@@ -74,11 +74,11 @@ func transactionalBatch(
         }
 
         /// Sends batches in one read, each in a request of its own.
-        func send(_ batches: [ByteBuffer], version: Int16 = 9) {
+        func send(_ batches: [ByteBuffer], version: Int16 = 9, as id: String = "payments") {
             var frames = ByteBuffer()
             for batch in batches {
                 var request = ServingTests.produceRequest("t", 0, batch)
-                request.transactionalId = "payments"
+                request.transactionalId = id
                 frames.writeImmutableBuffer(TestClient.frame(.produce, version, request))
             }
             manual.receive(frames, on: channel)
@@ -121,6 +121,33 @@ func transactionalBatch(
         #expect(stage.end(DrawnLog.marker()) == KafkaError.none)
         #expect(stage.partition.highWatermark == 6)
         #expect(stage.end(DrawnLog.marker(coordinator: 2)) == .transactionCoordinatorFenced)
+        stage.manual.close()
+    }
+
+    @Test func `nobody joins a transaction with the number of its producer`() throws {
+        let stage = try Stage()
+        func enter(_ id: String) -> KafkaError? {
+            var result: KafkaError?
+            stage.partition.enterTransaction(id, producerID: 7, epoch: 0, adds: true) {
+                result = $0
+            }
+            return result
+        }
+        stage.send([transactionalBatch("0", 0)])
+        #expect(enter("eve") == .notEnoughReplicas, "not by waiting for the owner's answer")
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 0]])
+        #expect(enter("eve") == .invalidProducerIDMapping && enter("payments") == KafkaError.none)
+        stage.send([transactionalBatch("forged", 1)], as: "eve")
+        #expect(try stage.answers() == [[49, -1]])
+        // A new leader knows from its log that the transaction is open, and not whose it is.
+        stage.partition.failConfirmations()
+        stage.send([transactionalBatch("forged", 1)], as: "eve")
+        stage.verifier.answer(.invalidProducerIDMapping)
+        stage.send([transactionalBatch("1", 1), transactionalBatch("2", 2)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[49, -1], [0, 1], [0, 2]])
+        #expect(stage.verifier.questions.count == 3)
         stage.manual.close()
     }
 

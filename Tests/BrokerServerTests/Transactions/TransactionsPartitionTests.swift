@@ -210,6 +210,31 @@ import Testing
         #expect(alone.initialize().value?.error == .coordinatorNotAvailable)
     }
 
+    @Test func `one user gets half of the room, also with the next coordinator`() {
+        func made(_ driver: TransactionsPartitionDriver, _ prefix: String, by user: String) -> Int {
+            let request = TransactionRequest.initialize(
+                timeoutMilliseconds: 1,
+                expected: nil,
+                user: user
+            )
+            // All are on their way at once.
+            driver.log.commitsAtOnce = false
+            let answers = (0..<30).map { driver.perform(request, of: "\(prefix)-\($0)") }
+            driver.log.commit()
+            return answers.count { $0.value?.error == KafkaError.none }
+        }
+        let first = TransactionsPartitionDriver { $0.idsMax = 20 }
+        first.log.lead(term: 1)
+        #expect(made(first, "a", by: "eve") == 10)
+        let next = TransactionsPartitionDriver(replaying: first.log.committed) { $0.idsMax = 20 }
+        next.log.lead(term: 2)
+        #expect(made(next, "b", by: "eve") == 0 && made(next, "c", by: "alice") == 5)
+        #expect(made(next, "a", by: "eve") == 10, "those that are there can be used")
+        next.wait(milliseconds: 8 * 86_400_000)
+        next.log.commit()
+        #expect(made(next, "d", by: "eve") == 10)
+    }
+
     @Test func `long ids take only so much memory, until they are forgotten`() {
         let driver = TransactionsPartitionDriver { $0.idBytesMax = 100 }
         driver.log.lead(term: 1)

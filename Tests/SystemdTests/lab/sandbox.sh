@@ -260,8 +260,8 @@ t "certificates are renewed, with new keys" martlet cert renew --out $store --ne
 refuses "nothing replaces a key unasked" put_in_place
 t "but somebody may say so" put_in_place --yes
 t "a reload takes them" systemctl reload controllerd brokerd
-# The files' serial numbers are then also those that both daemons show.
-wait_for 20 '[ "$(martlet cert status 127.0.0.1:9093 --json | grep "\"serial\"" | sort | uniq -d | wc -l)" = 2 ]'
+# The files' serial numbers are then also those that the daemons use: two own ones, two authorities.
+wait_for 20 '[ "$(martlet cert status 127.0.0.1:9093 --json | grep "\"serial\"" | sort | uniq -d | wc -l)" = 4 ]'
 ok "and both daemons show them" $?
 has "the administrator has a new one, too" "$(martlet cluster status)" "healthy"
 systemctl stop brokerd controllerd
