@@ -17,6 +17,7 @@ let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(confi
 let coldModules: Set = [
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView",
+    "Activator",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -208,6 +209,10 @@ let modules: [Target] = [
 
     // Floor 5, roles; these never import each other.
     module(
+        "Activator",
+        ["Model", "Daemon", "KafkaClient", "RecordBatch", "Settings", "Systemd", "TLS", logging]
+    ),
+    module(
         "Controller",
         [
             "Model", "Metadata", "RecordBatch", "Disk", "Raft", "RaftLog", "RaftHost",
@@ -258,6 +263,7 @@ let modules: [Target] = [
 let tools: [Target] = [
     tool("brokerd", ["BrokerAssembly", "Daemon"]),
     tool("controllerd", ["ControllerAssembly", "Daemon"]),
+    tool("martlet-activatord", ["Activator", "Daemon"]),
     tool("kafka-codegen"),
     // Counts calls for heap memory, in whatever links it.
     .target(name: "AllocationCounter", path: "Tools/AllocationCounter"),
@@ -371,6 +377,10 @@ let testTargets: [Target] = [
             "Certificates", "Model", "KafkaProtocol", "RecordBatch", "Compression", "Security",
             "TLS", nioCore, nioPosix,
         ]
+    ),
+    tests(
+        "Activator",
+        ["KafkaClient", "LogCapture", "RecordBatch", "Settings", "Systemd", logging]
     ),
     tests("Daemon", ["Systemd", "Settings", "Security", "Telemetry", logging]),
     tests(

@@ -2,6 +2,8 @@
 // The location macros must be off: callers pass CODE_FILE and its sisters themselves.
 #define SD_JOURNAL_SUPPRESS_LOCATION 1
 #include <malloc.h>
+#include <sys/eventfd.h>
+#include <systemd/sd-bus.h>
 #include <systemd/sd-daemon.h>
 #include <systemd/sd-journal.h>
 

@@ -1,4 +1,4 @@
-/// The command line of brokerd and controllerd.
+/// The command line of a daemon.
 public struct DaemonArguments: Equatable, Sendable {
     /// What the command line asks for.
     public enum Action: Equatable, Sendable {
@@ -20,7 +20,15 @@ public struct DaemonArguments: Equatable, Sendable {
     public var dataDirectory: String?
 
     /// Reads the arguments, the program's own name not among them.
-    public init(_ arguments: some Sequence<String>, program: String, version: String) {
+    ///
+    /// - Parameter hasDataDirectory: whether the daemon takes `--data-directory`.
+    public init(
+        _ arguments: some Sequence<String>,
+        program: String,
+        version: String,
+        hasDataDirectory: Bool = true
+    ) {
+        let help = hasDataDirectory ? Self.help(program) : Self.helpWithoutData(program)
         action = .run
         var rest = Array(arguments)[...]
         while var option = rest.popFirst() {
@@ -30,29 +38,40 @@ public struct DaemonArguments: Equatable, Sendable {
                 option = String(option[..<equals])
             }
             switch option {
-            case "--help", "-h": action = .show(Self.help(program))
+            case "--help", "-h": action = .show(help)
             case "--version": action = .show("\(program) \(version)")
             case "--check-config": action = .checkConfig
-            case "--config", "-c", "--data-directory":
+            case "--config", "-c",
+                "--data-directory" where hasDataDirectory:
                 guard let text = value ?? rest.popFirst(), !text.isEmpty else {
-                    action = .refuse("\(program): \(option) needs a value\n\(Self.help(program))")
+                    action = .refuse("\(program): \(option) needs a value\n\(help)")
                     return
                 }
                 if option == "--data-directory" { dataDirectory = text } else { config = text }
                 continue
             default:
-                action = .refuse("\(program): unknown argument \(option)\n\(Self.help(program))")
+                action = .refuse("\(program): unknown argument \(option)\n\(help)")
                 return
             }
             if case .show = action { return }
             if value != nil {
-                action = .refuse("\(program): \(option) takes no value\n\(Self.help(program))")
+                action = .refuse("\(program): \(option) takes no value\n\(help)")
                 return
             }
         }
         if config.isEmpty {
-            action = .refuse("\(program): --config is missing\n\(Self.help(program))")
+            action = .refuse("\(program): --config is missing\n\(help)")
         }
+    }
+
+    private static func helpWithoutData(_ program: String) -> String {
+        """
+        usage: \(program) --config FILE [--check-config]
+
+          --config FILE          the settings, YAML; see \(program)(8)
+          --check-config         say what is wrong with the settings and end
+          --version, --help
+        """
     }
 
     private static func help(_ program: String) -> String {

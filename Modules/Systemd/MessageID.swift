@@ -131,6 +131,14 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let transactionHangs = MessageID("cbcc754fb3824d789f7da9eed4ff7626")
     /// A transaction that was open for too long has ended.
     public static let transactionEnded = MessageID("90f0c1b4f30d4973b7a9769239fa4685")
+    /// An activator gets no messages from the brokers.
+    public static let messagesNotRead = MessageID("1de9a0582df94e648e0cb5a0f6cff86b")
+    /// The unit of a message could not run.
+    public static let unitNotStarted = MessageID("8ea72bba482e4967a285cef9199ea626")
+    /// The unit of a message has failed, and the message is not delivered again.
+    public static let messageRejected = MessageID("764243e95f264fbd9b2f77a10c4ac3ea")
+    /// The broker has not heard how the unit of a message has ended.
+    public static let messageLockLost = MessageID("c0b771137eba4090aa9244559a766d06")
     /// A peer was refused.
     public static let peerRefused = MessageID("ed40d06b1b72419b90b662c1423003a7")
     /// A client's connection was refused, since a limit is reached.
@@ -159,7 +167,9 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         partitionRecovered, leaderElected,
         leaderLost, quorumLost, logTruncated, replicaSuspect, logFileDamaged, entryDamaged,
         entryRepaired, entryMended, entryLost, diskSlow, diskLow, diskFull, diskHasRoom,
-        directoryMissing, transactionHangs, transactionEnded, peerRefused, clientRefused,
+        directoryMissing, transactionHangs, transactionEnded,
+        messagesNotRead, unitNotStarted, messageRejected, messageLockLost,
+        peerRefused, clientRefused,
         certificateTaken, certificateRefused, certificateExpires, certificateOfAnother,
     ]
 }

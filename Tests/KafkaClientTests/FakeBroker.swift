@@ -53,6 +53,7 @@ final class FakeBroker: Sendable {
         var moves: [PartitionKey: [Int32]] = [:]
         /// What groups have committed.
         var groups: [String: [PartitionKey: Int64]] = [:]
+        var share = ShareGroup()
         /// The transactions by their ids.
         var transactions: [String: Transaction] = [:]
         /// Where transactions are open in partitions, by their producers.

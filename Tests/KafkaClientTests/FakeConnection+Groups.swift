@@ -25,6 +25,8 @@ extension FakeConnection {
                 return group
             }
             return response
+        case .shareGroupHeartbeat, .shareFetch, .shareAcknowledge:
+            return try shareAnswer(api, version, &reader)
         case .saslHandshake, .saslAuthenticate: return try loginAnswer(api, version, &reader)
         default: return try transactionAnswer(api, version, &reader)
         }

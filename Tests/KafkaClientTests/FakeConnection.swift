@@ -12,6 +12,8 @@ final class FakeConnection: ChannelInboundHandler {
     let id: Int32
     private var received = ByteBuffer()
     var login = FakeLogin()
+    /// The epoch of the next request in the share session.
+    var shareEpoch: Int32 = 0
 
     init(state: FakeBroker.State, id: Int32) {
         self.state = state
@@ -223,6 +225,7 @@ final class FakeConnection: ChannelInboundHandler {
         let names = request.topics.map { $0.map { $0.name ?? "" } } ?? Array(state.topics.keys)
         for name in names {
             var topic = MetadataResponse.MetadataResponseTopic()
+            if name == "orders" { topic.topicId = FakeBroker.ShareGroup.topicID }
             topic.name = name
             if let partitions = state.topics[name] {
                 for index in partitions.indices {

@@ -67,6 +67,20 @@ struct SystemdLab {
         try runInstalled("boot.sh", release, "instances.sh")
     }
 
+    @Test(arguments: releases)
+    func `messages start units, and their outcomes are what the exit statuses say`(
+        release: String
+    ) throws {
+        try runInstalled("boot.sh", release, "activator.sh")
+    }
+
+    @Test(arguments: releases)
+    func `certificates reach the daemons as credentials, and renewed ones are taken`(
+        release: String
+    ) throws {
+        try runInstalled("boot.sh", release, "credentials.sh")
+    }
+
     @Test func `the journal tells why leaders moved`() throws {
         try runInstalled("boot.sh", "bookworm", "why.sh")
     }

@@ -15,6 +15,7 @@ import Testing
         "RaftLog": 3, "Compaction": 3, "InterBroker": 3, "KafkaClient": 3, "Backup": 3, "Daemon": 3,
         "JournalHistory": 3, "ActivityLog": 3,
         "RaftHost": 4, "RaftTransport": 4, "ClusterView": 4,
+        "Activator": 5,
         "Controller": 5, "BrokerServer": 5, "Console": 5,
         "DaemonAssembly": 6,
         "BrokerAssembly": 7, "ControllerAssembly": 7,
@@ -157,12 +158,12 @@ import Testing
             ("CZstd", ["Compression"]), ("COpenSSL", ["Cryptography", "Certificates"]),
             ("NIOSSL", ["TLS"]), ("CPCRE2", ["Patterns"]),
             // Files of data belong to Disk. The others read a setting, a credential or /proc, set
-            // up threads and signals, look addresses up, and read certificates.
+            // up threads and signals, look addresses up, read certificates, and hand a message to a unit.
             (
                 "Glibc",
                 [
                     "Disk", "Settings", "Systemd", "Telemetry", "Daemon", "DaemonAssembly",
-                    "InterBroker", "TLS",
+                    "InterBroker", "TLS", "Activator",
                 ]
             ),
             (
@@ -176,7 +177,7 @@ import Testing
                 "Logging",
                 [
                     "Systemd", "InterBroker", "Daemon", "RaftHost", "RaftTransport", "Controller",
-                    "BrokerServer", "DaemonAssembly",
+                    "BrokerServer", "DaemonAssembly", "Activator",
                 ]
             ),
         ]
@@ -207,7 +208,7 @@ import Testing
     }
 
     @Test func `the tool of a daemon is only its list of services`() {
-        for daemon in ["brokerd", "controllerd"] {
+        for daemon in ["brokerd", "controllerd", "martlet-activatord"] {
             let path = "Tools/\(daemon)/Main.swift"
             #expect(repository.files(under: "Tools/\(daemon)", suffix: ".swift") == [path])
             #expect(repository.lines(path).count <= 50, "\(path)")

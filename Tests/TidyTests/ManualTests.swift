@@ -11,6 +11,7 @@ import Testing
     private var verbs: [String] {
         repository.entries(of: "Tools")
             .filter { $0.hasPrefix("martlet-") && $0 != "martlet-simulate" }
+            .filter { $0 != "martlet-activatord" }
     }
 
     /// The pages as they are installed, by name; the executables say what their verbs do.
@@ -121,6 +122,13 @@ import Testing
         }
     }
 
+    @Test func `every setting of the activator is described`() throws {
+        let described = items(try pages()["martlet-activatord.8"])
+        let keys = names(/reader\.\w+\("(\w+)"/, in: "Modules/Settings/ActivatorSettings.swift")
+        #expect(keys.count >= 6)
+        #expect(Set(keys).subtracting(described).subtracting(["password", "password_file"]) == [])
+    }
+
     @Test func `every metric is described`() throws {
         let described = items(try pages()["martlet-metrics.7"])
         let counted = MetricTests.lists.flatMap {
@@ -175,7 +183,7 @@ import Testing
     }
 
     @Test func `every help fits 80 columns`() throws {
-        var commands = [["martlet"], ["brokerd"], ["controllerd"]]
+        var commands = [["martlet"], ["brokerd"], ["controllerd"], ["martlet-activatord"]]
         for verb in verbs {
             let help = try run(["\(Self.bin)/\(verb)", "--help"]).output
             let list = help.firstRange(of: "SUBCOMMANDS:").map { help[$0.upperBound...] } ?? ""

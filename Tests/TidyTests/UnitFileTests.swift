@@ -24,7 +24,7 @@ import Testing
         defer { try? files.removeItem(at: root) }
         let bin = root.appendingPathComponent("bin")
         try files.createDirectory(at: bin, withIntermediateDirectories: true)
-        for name in ["brokerd", "controllerd", "martlet"] {
+        for name in ["brokerd", "controllerd", "martlet", "martlet-activatord"] {
             try files.copyItem(
                 at: URL(fileURLWithPath: "/bin/true").resolvingSymlinksInPath(),
                 to: bin.appendingPathComponent(name)
@@ -40,6 +40,10 @@ import Testing
             try text.write(to: script, atomically: true, encoding: .utf8)
             try files.setAttributes([.posixPermissions: 0o755], ofItemAtPath: script.path)
         }
+        try files.copyItem(
+            at: URL(fileURLWithPath: "/bin/true").resolvingSymlinksInPath(),
+            to: bin.appendingPathComponent("systemctl")
+        )
         // ExecReload's shell, which every system has.
         try files.copyItem(
             at: URL(fileURLWithPath: "/bin/sh").resolvingSymlinksInPath(),
@@ -59,7 +63,7 @@ import Testing
         try withInstalledRoot { root in
             let names = [
                 "brokerd.service", "brokerd@1.service", "controllerd.service", "martlet.target",
-                "martlet.slice",
+                "martlet.slice", "martlet-activatord@compress.service",
             ]
             let verify = try run(
                 ["systemd-analyze", "verify", "--man=no", "--root=\(root.path)"] + names
@@ -97,6 +101,9 @@ import Testing
                 "usr/share/fish/vendor_completions.d/martlet.fish",
                 "etc/martlet/brokerd.yaml", "etc/martlet/controllerd.yaml",
                 "usr/share/doc/martlet/broker2.yaml",
+                "usr/sbin/martlet-activatord", "usr/share/man/man8/martlet-activatord.8",
+                "usr/share/polkit-1/rules.d/60-martlet.rules", "etc/martlet/activators",
+                "usr/share/doc/martlet/examples/compress@.service",
             ] {
                 let found = FileManager.default.fileExists(
                     atPath: root.appendingPathComponent(path).path
@@ -122,7 +129,8 @@ import Testing
         }
     }
 
-    @Test(arguments: services) func `a daemon is exposed by 1.2 at most`(unit: String) throws {
+    @Test(arguments: services + ["martlet-activatord@.service"])
+    func `a daemon is exposed by 1.2 at most`(unit: String) throws {
         let path = repository.root.appendingPathComponent("systemd/\(unit)").path
         let result = try run([
             "systemd-analyze", "security", "--offline=true", "--no-pager", path,

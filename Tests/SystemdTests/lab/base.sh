@@ -15,12 +15,13 @@ skip() {
 # bookworm has systemd 252, the oldest that Martlet supports; trixie has 257.
 base_system() {
     base=$lab/$1
-    [[ ! -e $base/.complete ]] || return 0
-    command -v debootstrap >/dev/null ||
-        skip "debootstrap is not installed (apt-get install debootstrap)"
     local packages mirror
     packages=systemd,systemd-sysv,dbus,iproute2,nftables,libnss-systemd,procps,kcat,libstdc++6
-    packages+=,libyaml-0-2,libisal2,libsystemd0,libsnappy1v5,liblz4-1,libzstd1,zlib1g,libssl3,libpcre2-8-0
+    packages+=,libyaml-0-2,libisal2,libsystemd0,libsnappy1v5,liblz4-1,libzstd1,zlib1g,libssl3
+    packages+=,libpcre2-8-0,libpam-systemd,polkitd,openssl
+    [[ $(cat "$base/.complete" 2>/dev/null) != "$packages" ]] || return 0
+    command -v debootstrap >/dev/null ||
+        skip "debootstrap is not installed (apt-get install debootstrap)"
     mirror=$(sed -n 's/^URIs: *//p; s/^deb \(\[[^]]*\] \)\?\([^ ]*\).*/\2/p' \
         /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null | head -n 1 || true)
     mkdir -p "$lab"
@@ -29,7 +30,7 @@ base_system() {
         >"$lab/debootstrap-$1.log" 2>&1 ||
         skip "debootstrap $1 failed: $(tail -n 1 "$lab/debootstrap-$1.log")"
     rm -f "$base"/var/cache/apt/archives/*.deb
-    touch "$base/.complete"
+    echo "$packages" >"$base/.complete"
 }
 
 # layer FOLDER: a system of its own in FOLDER/m above `base`; what it writes lies in FOLDER/up.
@@ -54,12 +55,13 @@ put_suite() {
     cp -a "$3/." "$1/m/"
     install -m755 "$here/$2" "$1/m/usr/bin/lab-suite"
     install -m644 "$here/checks.sh" "$1/m/usr/lib/lab-checks.sh"
-    cat >"$1/m/etc/systemd/system/lab-suite.service" <<'UNIT'
+    cat >"$1/m/etc/systemd/system/lab-suite.service" <<UNIT
 [Unit]
 After=multi-user.target
 [Service]
 Type=exec
 ExecStart=/usr/bin/lab-suite
+Environment=MARTLET_LAB_MESSAGES=${MARTLET_LAB_MESSAGES:-}
 StandardOutput=journal
 UNIT
     ln -sf ../lab-suite.service "$1/m/etc/systemd/system/multi-user.target.wants/"

@@ -42,6 +42,6 @@ probe_container "$name" "$d"
 [[ $1 != --probe ]] || exit 0
 
 put_suite "$d" "$suite" "$installed"
-container 300 "$name" "$d" --private-network --bind="$d/out:/out" \
+container 900 "$name" "$d" --private-network --bind="$d/out:/out" \
     --boot systemd.show_status=0 >"$d/out/console.log" 2>&1 || true
 report "$d/out/result.txt" "$d/out/console.log" "$d/m/var/log/journal"

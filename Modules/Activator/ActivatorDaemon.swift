@@ -1,0 +1,165 @@
+public import Daemon
+import Glibc
+import KafkaClient
+import Logging
+import Model
+import Settings
+import Synchronization
+import Systemd
+
+/// martlet-activatord, put together: `Tools/martlet-activatord` lists its services.
+public final class ActivatorDaemon: Sendable {
+    private static let name = "martlet-activatord"
+
+    private let settings: ActivatorSettings
+    private let logger = Logger(label: "martlet.activator")
+    private let control = DaemonControl()
+    private let progress = ProgressRegistry()
+    private let counts = RunCounts()
+    private let units: SystemdUnits
+    private let member =
+        Mutex<(client: ClusterClient, consumer: ShareConsumer, runs: MessageRuns)?>(nil)
+
+    private init(_ settings: ActivatorSettings) {
+        self.settings = settings
+        units = SystemdUnits { [control] in control.fail(.failure, reason: $0.description) }
+    }
+
+    /// Does what the command line asks for, and returns the status to exit with.
+    public static func main(
+        services: (ActivatorDaemon) -> [DaemonService]
+    ) async -> ExitStatus {
+        let arguments = DaemonArguments(
+            CommandLine.arguments.dropFirst(),
+            program: name,
+            version: Release.version,
+            hasDataDirectory: false
+        )
+        switch arguments.action {
+        case .show(let text):
+            print(text)
+            return .success
+        case .refuse(let text):
+            StandardErrorSink.writePlain(text + "\n")
+            return .usage
+        case .checkConfig, .run: break
+        }
+        let settings: ActivatorSettings
+        do throws(SettingsError) {
+            settings = try .load(path: arguments.config)
+        } catch {
+            return DaemonSetup.refuse(error, identifier: name)
+        }
+        guard arguments.action == .run else {
+            print("\(arguments.config): \(settings.introduction)")
+            return .success
+        }
+        let pipeline = DaemonSetup.prepare(identifier: name, identity: [:])
+        pipeline.level = DaemonSetup.level(settings.logLevel)
+        defer { pipeline.close() }
+        let daemon = ActivatorDaemon(settings)
+        return await daemon.run(services(daemon))
+    }
+
+    private func run(_ services: [DaemonService]) async -> ExitStatus {
+        var runner = DaemonRunner(name: Self.name, services: services, logger: logger)
+        (runner.control, runner.progress) = (control, progress)
+        runner.introduction = settings.introduction
+        runner.stopWait = settings.stopWait
+        runner.stopObstacle = { [self] in
+            let count = await member.withLock { $0?.runs }?.drain() ?? 0
+            return count == 0 ? nil : "units still work on messages"
+        }
+        runner.status = { [counts, settings] in
+            let now = counts.now
+            return """
+                \(now.obstacle ?? "serving"): \(now.running) of \(settings.maxConcurrent) units \
+                run; \(now.accepted) accepted, \(now.released) released, \(now.rejected) \
+                rejected, \(now.lost) lost
+                """
+        }
+        return await runner.run()
+    }
+
+    /// Makes sure that the template takes messages, and that this daemon may start it.
+    @Sendable public func checkTemplate() async throws {
+        guard access(settings.files.folder, W_OK) == 0 else {
+            let advice = "start it as \(Self.name)@\(settings.name).service"
+            throw DaemonFailure(
+                status: .config,
+                reason: "cannot write to \(settings.files.folder): \(advice)"
+            )
+        }
+        let instance = "check"
+        let properties: [String: [String]]
+        do throws(BusError) {
+            properties = try await units.properties(
+                ActivatorSettings.checkedProperties,
+                of: "\(settings.name)@\(instance).service"
+            )
+        } catch {
+            // polkit may only be slow to start, so systemd starts this daemon again.
+            let advice = error.isDenial ? " (it needs the packages polkitd and libnss-systemd)" : ""
+            throw DaemonFailure(
+                status: .failure,
+                reason: "cannot manage \(settings.template): \(error)\(advice)"
+            )
+        }
+        if let flaw = settings.flaw(of: properties, instance: instance) {
+            throw DaemonFailure(status: .config, reason: "\(settings.template): \(flaw)")
+        }
+    }
+
+    /// Ends what a daemon that was killed has left: nobody renews the locks of those units.
+    @Sendable public func stopEarlierUnits() async throws {
+        var isTold = false
+        while case let count = try await units.clear(matching: "\(settings.name)@*.service").count,
+            count > 0
+        {
+            if !isTold { LogLines.earlierUnits(count, logger) }
+            isTold = true
+            progress.step("\(count) units still stop")
+            try await Task.sleep(for: .milliseconds(250))
+        }
+    }
+
+    /// Begins to join the group; the brokers need not be there yet.
+    @Sendable public func join() async throws {
+        let client = ClusterClient(
+            bootstrap: settings.bootstrap,
+            options: try settings.clientOptions()
+        )
+        let (events, input) = AsyncStream.makeStream(of: ShareEvent.self)
+        let consumer = await ShareConsumer(client, group: settings.group, topics: [settings.topic])
+        {
+            input.yield($0)
+        }
+        let runs = MessageRuns(
+            settings,
+            source: consumer,
+            units: units,
+            files: settings.files,
+            counts: counts,
+            logger: logger
+        )
+        member.withLock { $0 = (client, consumer, runs) }
+        Task { for await event in events { await runs.take(event) } }
+        // Locks are renewed on the client's event loop: the watchdog is fed only while that turns.
+        let ticks = progress.ticking("event loop", patience: .seconds(10))
+        Task {
+            while true {
+                _ = await client.silence
+                ticks.advance()
+                try await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+
+    /// Stops the units that still run, releases their messages, and leaves the group.
+    @Sendable public func leave() async {
+        guard let (client, consumer, runs) = member.withLock({ $0 }) else { return }
+        await runs.stopAll()
+        await consumer.close()
+        await client.close()
+    }
+}

@@ -1,0 +1,103 @@
+import Daemon
+import Glibc
+import KafkaClient
+import Model
+import Settings
+import TLS
+
+extension ActivatorSettings {
+    /// The unit whose instances messages start.
+    var template: String { "\(name)@.service" }
+
+    /// Where the daemon's unit makes its folder.
+    var files: MessageFiles { MessageFiles(folder: "/run/martlet-activatord/\(name)") }
+
+    /// Who the daemon is.
+    var introduction: String {
+        "messages of topic \(topic) start \(template), \(maxConcurrent) at a time, in group \(group)"
+    }
+
+    /// What is wrong with the template, by the properties of one instance; nil if nothing is.
+    func flaw(of properties: [String: [String]], instance: String) -> String? {
+        let folder = "/run/martlet-activatord/%p"
+        guard properties["ExecStart"] != [] else { return "it does not exist, or cannot be loaded" }
+        // Without these a unit would do nothing with its message, and succeed.
+        guard properties["StandardInput"] == ["file"] else {
+            return "it needs StandardInput=file:\(folder)/%i.value"
+        }
+        guard properties["EnvironmentFiles"]?.contains(files.environment(of: instance)) == true
+        else {
+            return "it needs EnvironmentFile=\(folder)/%i.env"
+        }
+        guard properties["RemainAfterExit"] == ["0"] else {
+            return "it would never end with RemainAfterExit=yes"
+        }
+        guard properties["Restart"] == ["no"] else {
+            return "it needs Restart=no, because the broker repeats messages"
+        }
+        return nil
+    }
+
+    /// The properties that ``flaw(of:instance:)`` looks at.
+    static let checkedProperties = [
+        "ExecStart", "StandardInput", "EnvironmentFiles", "RemainAfterExit", "Restart",
+    ]
+
+    /// How to talk to the brokers; reads the files that the settings name.
+    func clientOptions() throws(DaemonFailure) -> ClientOptions {
+        var options = ClientOptions()
+        options.clientID = "martlet-activatord@\(name)"
+        if let encryption { options.tls = try Self.tls(encryption) }
+        guard let login else { return options }
+        switch login.secret {
+        case .tokenFile(let file): options.login = .token { try Self.firstLine(of: file) }
+        case .passwordFile(let file):
+            options.login = .password(
+                user: login.user ?? "",
+                password: try Self.firstLine(of: file),
+                mechanism: login.mechanism
+            )
+        case .password, nil: break
+        }
+        return options
+    }
+
+    private static func tls(
+        _ encryption: ClientSettings.Encryption
+    ) throws(DaemonFailure) -> ClientTLS {
+        let authorities = encryption.authorities.map(SettingsPath.file)
+        do throws(TLSError) {
+            guard let certificate = encryption.certificate, let key = encryption.key else {
+                let trust = try TLSTrust(authorities: authorities)
+                return ClientTLS(trusting: trust, serverName: encryption.serverName)
+            }
+            let files = TLSFiles(
+                certificate: SettingsPath.file(certificate),
+                key: SettingsPath.file(key),
+                authorities: authorities
+            )
+            return ClientTLS(try TLSIdentity(files), serverName: encryption.serverName)
+        } catch {
+            throw DaemonFailure(status: .config, reason: "tls: \(error)")
+        }
+    }
+
+    private static func firstLine(of name: String) throws(DaemonFailure) -> String {
+        let path = SettingsPath.file(name)
+        let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard file >= 0 else {
+            throw DaemonFailure(
+                status: .config,
+                reason: "\(path): \(String(cString: strerror(errno)))"
+            )
+        }
+        defer { close(file) }
+        var bytes = [UInt8](repeating: 0, count: 64 << 10)
+        let count = max(0, read(file, &bytes, bytes.count))
+        let line = bytes[..<count].prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
+        guard count < bytes.count, !line.isEmpty else {
+            throw DaemonFailure(status: .config, reason: "\(path) is empty, or too large")
+        }
+        return String(decoding: line, as: UTF8.self)
+    }
+}
