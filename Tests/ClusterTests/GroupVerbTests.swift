@@ -64,6 +64,45 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a queue is configured, read, reset and deleted`() async throws {
+            try await TestCluster.run("share-verbs") { cluster in
+                @discardableResult func run(_ line: String, input: String = "") async throws
+                    -> String
+                {
+                    let words = line.split(separator: " ").map(String.init)
+                    let result = try await runCommand(
+                        Places.product("martlet-\(words[0])"),
+                        words.dropFirst() + ["--bootstrap", cluster.bootstrap],
+                        input: input,
+                        in: cluster.directory
+                    )
+                    return result.isSuccess ? result.output : "failed: \(result.errors)"
+                }
+                try await cluster.create("jobs", partitions: 2)
+                try await run("produce jobs --partition 0", input: "a\nb\nc\n")
+                #expect(try await run("group config q retention.ms=1").contains("no setting"))
+                try await run("group config q share.auto.offset.reset=earliest")
+                try await run("group config q share.record.lock.duration.ms=2min")
+                #expect(try await run("group config q").contains(/duration.ms +120000 +set/))
+                let one = "consume jobs --share q --count 1 --format %v%d"
+                #expect(try await run("\(one) --ack release") == "a1")
+                #expect(try await run(one) == "a2")
+                #expect(try await run("group list --kind share") == "q\n")
+                #expect(try await run("group list --kind classic") == "")
+                let seen = try await run("group describe q")
+                #expect(seen.contains("kind         share\nstate        Empty\n"), "\(seen)")
+                #expect(seen.contains("lag          2\n"), "\(seen)")
+                #expect(try await run("consume jobs --share q --exit") == "b\nc\n")
+                try await run("group reset q jobs/0 --to 1 --yes")
+                #expect(try await run(one) == "b1")
+                #expect(try await run("group delete q --topic jobs").hasPrefix("deleted the"))
+                #expect(try await run(one) == "a1")
+                #expect(try await run("group delete q") == "deleted group 'q'\n")
+                try await run("group reset new jobs --to latest --share --yes")
+                #expect(try await run("group list --kind share") == "new\n")
+            }
+        }
+
         /// Where a member has committed nothing, nobody knows how far it lags behind.
         private static func showUnknownLag(
             _ cluster: TestCluster,
