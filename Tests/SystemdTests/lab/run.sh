@@ -29,7 +29,7 @@ trap 'rm -rf "$files"' EXIT
 mkdir -m 755 "$files/installed"
 DESTDIR=$files/installed NOSTRIP=1 Tools/install --bin "$bin"
 # A debug build needs Swift's libraries, which no package of Debian has.
-ldd "$bin"/{brokerd,martlet,martlet-activatord,verbs} |
+ldd "$bin"/{brokerd,martlet,martlet-activatord,martlet-cluster} |
     awk '$2 == "=>" && $3 !~ "^(/usr)?/lib" && $3 ~ "^/" { print $3 }' | sort -u |
     xargs -r install -m 644 -t "$files/installed/usr/lib"
 
