@@ -98,8 +98,12 @@ public final class ActivatorDaemon: Sendable {
                 of: "\(settings.name)@\(instance).service"
             )
         } catch {
+            // The template does not exist, is masked, or has a wrong setting.
+            guard !error.name.hasPrefix("org.freedesktop.systemd1.") else {
+                throw DaemonFailure(status: .config, reason: "\(settings.template): \(error)")
+            }
             // polkit may only be slow to start, so systemd starts this daemon again.
-            let advice = error.isDenial ? " (it needs the packages polkitd and libnss-systemd)" : ""
+            let advice = error.isDenial ? " (it needs the package polkitd)" : ""
             throw DaemonFailure(
                 status: .failure,
                 reason: "cannot manage \(settings.template): \(error)\(advice)"

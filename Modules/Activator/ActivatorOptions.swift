@@ -20,7 +20,6 @@ extension ActivatorSettings {
     /// What is wrong with the template, by the properties of one instance; nil if nothing is.
     func flaw(of properties: [String: [String]], instance: String) -> String? {
         let folder = "/run/martlet-activatord/%p"
-        guard properties["ExecStart"] != [] else { return "it does not exist, or cannot be loaded" }
         // Without these a unit would do nothing with its message, and succeed.
         guard properties["StandardInput"] == ["file"] else {
             return "it needs StandardInput=file:\(folder)/%i.value"
@@ -40,7 +39,7 @@ extension ActivatorSettings {
 
     /// The properties that ``flaw(of:instance:)`` looks at.
     static let checkedProperties = [
-        "ExecStart", "StandardInput", "EnvironmentFiles", "RemainAfterExit", "Restart",
+        "StandardInput", "EnvironmentFiles", "RemainAfterExit", "Restart",
     ]
 
     /// How to talk to the brokers; reads the files that the settings name.

@@ -63,7 +63,7 @@ import Testing
     @Test func `a template that would not get its message, or never end, is refused`() throws {
         let read = try settings("topic: t\nbootstrap: a:1")
         let good = [
-            "ExecStart": ["/bin/x"], "StandardInput": ["file"], "RemainAfterExit": ["0"],
+            "StandardInput": ["file"], "RemainAfterExit": ["0"],
             "EnvironmentFiles": ["/run/martlet-activatord/job/i.env", "0"], "Restart": ["no"],
         ]
         #expect(read.flaw(of: good, instance: "i") == nil)

@@ -24,7 +24,10 @@ import Testing
         defer { try? files.removeItem(at: root) }
         let bin = root.appendingPathComponent("bin")
         try files.createDirectory(at: bin, withIntermediateDirectories: true)
-        for name in ["brokerd", "controllerd", "martlet", "martlet-activatord"] {
+        for name in [
+            "brokerd", "controllerd", "martlet", "martlet-activatord", "systemctl",
+            "systemd-sysusers",
+        ] {
             try files.copyItem(
                 at: URL(fileURLWithPath: "/bin/true").resolvingSymlinksInPath(),
                 to: bin.appendingPathComponent(name)
@@ -40,10 +43,6 @@ import Testing
             try text.write(to: script, atomically: true, encoding: .utf8)
             try files.setAttributes([.posixPermissions: 0o755], ofItemAtPath: script.path)
         }
-        try files.copyItem(
-            at: URL(fileURLWithPath: "/bin/true").resolvingSymlinksInPath(),
-            to: bin.appendingPathComponent("systemctl")
-        )
         // ExecReload's shell, which every system has.
         try files.copyItem(
             at: URL(fileURLWithPath: "/bin/sh").resolvingSymlinksInPath(),

@@ -44,7 +44,7 @@ systemctl disable --now martlet-activatord@compress 2>/dev/null
 section "templates that cannot work"
 settings
 refuses "no start without the template" systemctl start $daemon
-has "the journal says why" "$(j -u $daemon -o cat)" "job@.service: it does not exist"
+has "the journal says why" "$(j -u $daemon -o cat)" "job@.service: Unit job@check.service not found"
 install -d -m 777 /run/jobs
 install -m 666 /dev/null /run/jobs/log
 # Its input is a name, what to do, and perhaps more bytes.
@@ -90,6 +90,7 @@ section "what the daemon's user may do"
 as_daemon() { setpriv --reuid martlet-run-job --regid martlet-run-job --clear-groups "$@"; }
 eq "it has no capability" "$(awk '/^CapEff/ { print $2 }' "/proc/$(p MainPID $daemon)/status")" \
     0000000000000000
+t "it can use the command line" as_daemon martlet topic list
 t "it stops an instance of its template" as_daemon systemctl stop job@other.service
 for command in "systemctl stop brokerd" "systemctl start compress@x" "systemctl restart job@x" \
     "systemctl set-property --runtime job@x.service CPUWeight=5" "systemctl daemon-reload" \
