@@ -215,6 +215,17 @@ import Testing
         }
     }
 
+    /// As an option of the socket, TCP_NODELAY has the number of SO_DEBUG, which only root may set.
+    @Test func `options of TCP are not set as options of the socket`() {
+        for path in ["Modules", "Tools"].flatMap({ repository.files(under: $0, suffix: ".swift") })
+        {
+            #expect(
+                !repository.lines(path).contains { $0.contains("socketOption(.tcp_") },
+                "\(path)"
+            )
+        }
+    }
+
     @Test func `only tools end the process`() {
         for module in modules {
             for (path, scan) in sources(of: module) {
