@@ -17,7 +17,7 @@ let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(confi
 let coldModules: Set = [
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView",
-    "Activator",
+    "Activator", "CheckBack",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -185,6 +185,7 @@ let modules: [Target] = [
 
     module("JournalHistory", ["Systemd"]),
     module("ActivityLog", ["Cryptography", "Disk", "RecordBatch", "Systemd", nioCore, deque]),
+    module("CheckBack", ["Disk", "Model", "Settings"]),
 
     // Floor 4, hosts: the pure core meets disk, clock and wire.
     module(
@@ -247,7 +248,7 @@ let modules: [Target] = [
         [
             "BrokerServer", "Console", "Daemon", "DaemonAssembly", "Disk", "InterBroker",
             "InterBrokerProtocol", "Metadata", "Model", "RaftHost", "RaftLog", "RaftTransport",
-            "Settings", "Systemd", "ActivityLog", nioCore, lifecycle,
+            "CheckBack", "Settings", "Systemd", "ActivityLog", nioCore, lifecycle,
         ]
     ),
     module(
@@ -285,7 +286,8 @@ let tools: [Target] = [
         "verbs",
         [
             "ToolSupport", "AclVerb", "AuditVerb", "BackupVerb", "BenchVerb", "CertVerb",
-            "ClusterVerb", "ConsumeVerb", "DeadLettersVerb", "GroupVerb", "LogVerb", "MetricsVerb",
+            "ClusterVerb", "ConsumeVerb", "DeadLettersVerb", "DelayedVerb", "GroupVerb", "LogVerb",
+            "MetricsVerb",
             "MirrorVerb", "ProduceVerb", "RestoreVerb", "TopVerb", "TopicVerb", "TxnVerb",
             "UserVerb", "WhyVerb",
         ]
@@ -301,6 +303,7 @@ let verbs: [Target] = [
     verb("group", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
     verb("dead-letters", ["KafkaClient", "Model", "RecordBatch"]),
     verb("txn", ["KafkaClient", "Model"]),
+    verb("delayed", ["KafkaClient", "Model"]),
     verb(
         "cluster",
         [
@@ -349,6 +352,7 @@ let testTargets: [Target] = [
     tests("ClusterView", ["ActivityLog", "KafkaClient", "KafkaProtocol", "Model", "Systemd"]),
     tests("TopVerb", ["ClusterView"]),
     tests("Disk"),
+    tests("CheckBack", ["Model", "Settings"]),
     tests("Backup", ["Model", "Disk", "RecordBatch"]),
     tests("Compression", exclude: ["make_streams.py"]),
     tests("Patterns"),

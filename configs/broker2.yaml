@@ -271,6 +271,24 @@ transaction_max_timeout_ms: 900000
 # unit: minutes | default: 10080 (a week) | 1 to 5256000
 transactional_id_expiration_minutes: 10080
 
+# How many delayed messages, retries and dead letters may wait in all replicas of this broker. Each takes
+# about 50 bytes of memory; a half message counts as ten. Above it, the partitions that this broker leads
+# refuse further ones. See martlet-delays(7).
+# default: 5000000 | 1000 to 20000000
+delayed_messages_max: 5000000
+
+# Who is asked whether a half message is to be delivered, by names of your own, which have to be the same
+# on all brokers: a topic names one in martlet.half.check. Each has either a url (http only) or a command
+# (a full path and its arguments), and a timeout_ms (default 5000, 10 to 60000). The answer is the word
+# commit or rollback. See martlet-delays(7).
+# default: none | at most 16
+# check_backs:
+#   orders:
+#     url: http://127.0.0.1:8080/check
+#   billing:
+#     command: [/usr/local/bin/check-billing, --quiet]
+#     timeout_ms: 2000
+
 # Tokens (JWT, signed with RS256 or ES256) that clients can log in with, at listeners whose sasl holds
 # OAUTHBEARER. issuer and audience are needed for that.
 oauth:

@@ -53,6 +53,8 @@ extension BrokerSettings {
         }
         options.transactions.timeoutMax = TimeAmount(transactions.timeoutMax)
         options.transactions.idExpiration = TimeAmount(transactions.idExpiration)
+        options.delays.messagesMax = delayedMessagesMax
+        for check in checkBacks { options.delays.checks[check.name] = check.halfCheck }
         options.superUsers = access.isEnforced ? access.superUsers : nil
         options.loginLifetime = TimeAmount(loginLifetime)
         options.autoLeaderRebalance = autoLeaderRebalance

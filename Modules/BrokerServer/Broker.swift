@@ -232,6 +232,7 @@ public final class Broker {
         reports.end()
         pullSignal.end()
         clients.closeAll()
+        shard.delays.stop()
         others.leave()
     }
 }

@@ -52,6 +52,8 @@ public struct BrokerOptions: Sendable {
     public var transactionTopicReplicationFactor: Int16?
     /// The times and limits of transactions.
     public var transactions = TransactionCoordinatorSettings()
+    /// The limit of delayed messages, and who is asked about half messages.
+    public var delays = DelaySettings()
     /// The times and limits of consumer groups.
     public var consumerGroups = ConsumerGroupSettings()
     /// Whether partitions return to their preferred leaders by themselves; default true.

@@ -138,7 +138,8 @@ extension ClusterClient {
         }
     }
 
-    private func atLeader<Request: KafkaMessage, Response: KafkaMessage>(
+    /// Asks the leader of a partition, whichever that is.
+    func atLeader<Request: KafkaMessage, Response: KafkaMessage>(
         of name: PartitionName,
         _ api: ApiKey,
         _ request: Request,

@@ -66,6 +66,8 @@ public enum ApiKey: Int16, Sendable, CaseIterable {
     case scrubTopic = 10000
     case balanceCluster = 10001
     case describeChanges = 10002
+    case listDelayedMessages = 10003
+    case decideDelayedMessages = 10004
     case describeActivity = 10010
     case describeEvents = 10011
 }
@@ -157,6 +159,8 @@ public enum KafkaVersions {
         case .scrubTopic: ScrubTopicRequest.versions
         case .balanceCluster: BalanceClusterRequest.versions
         case .describeChanges: DescribeChangesRequest.versions
+        case .listDelayedMessages: ListDelayedMessagesRequest.versions
+        case .decideDelayedMessages: DecideDelayedMessagesRequest.versions
         case .describeActivity: DescribeActivityRequest.versions
         case .describeEvents: DescribeEventsRequest.versions
         }
@@ -193,6 +197,7 @@ public enum KafkaVersions {
             .shareGroupDescribe, .shareFetch, .shareAcknowledge, .describeShareGroupOffsets,
             .alterShareGroupOffsets, .deleteShareGroupOffsets:
             0
+        case .listDelayedMessages, .decideDelayedMessages: 0
         case .saslHandshake, .offsetDelete: .max
         }
     }

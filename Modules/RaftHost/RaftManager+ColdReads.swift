@@ -135,6 +135,25 @@ extension Replica {
         }
     }
 
+    /// Reads stretches of applied notes from disk, as ``LogDirectory`` does.
+    ///
+    /// - Parameters:
+    ///   - look: makes of them what is wanted, on the reader's thread.
+    ///   - completion: called on the event loop.
+    public func readParts<Value: Sendable>(
+        _ parts: [PayloadPart],
+        isWhole: @escaping @Sendable ([UInt8]) -> Bool,
+        _ look: @escaping @Sendable ([Result<[UInt8], RaftLogError>]) -> Value,
+        completion: @escaping (Value) -> Void
+    ) {
+        let bound = NIOLoopBound(completion, eventLoop: manager.eventLoop)
+        let loop = manager.eventLoop
+        directory.readParts(id, parts, isWhole: isWhole) { results in
+            let found = look(results)
+            loop.execute { bound.value(found) }
+        }
+    }
+
     /// Finds the first batch from `from` on whose largest timestamp is not before a time, and gives
     /// its offset; nil if there is none before `below`.
     ///

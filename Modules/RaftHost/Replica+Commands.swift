@@ -15,14 +15,32 @@ extension Replica {
         _ command: LogCommand,
         completion: @escaping (ProposalOutcome) -> Void
     ) {
+        if let failure = append(command) { return completion(failure) }
+        wait(for: .committed, of: nextOffset, remember(completion))
+    }
+
+    /// Appends a command for which nobody waits: its proposer waits for what it appends next.
+    ///
+    /// - Returns: why it was not appended; nil if it was.
+    /// - Thread: the event loop.
+    public func append(_ command: LogCommand) -> ProposalOutcome? {
         manager.eventLoop.preconditionInEventLoop()
-        guard acceptsProposals else { return completion(.notLeader(node.leader)) }
+        guard acceptsProposals else { return .notLeader(node.leader) }
         do {
             try append(command.payload)
         } catch {
-            return completion(.refused("\(error)"))
+            return .refused("\(error)")
         }
-        wait(for: .committed, of: nextOffset, remember(completion))
+        manager.markDirty(self)
+        return nil
+    }
+
+    /// Lets the files go that hold nothing that is still wanted.
+    public func forgetRecords() { manager.forgetRecords(of: self) }
+
+    /// The last applied entry that the state machine will not read again.
+    public var lastDispensableEntry: LogIndex {
+        stateMachine.firstNeededEntry.map { min(applied, $0 - 1) } ?? applied
     }
 
     /// Does what an applied command says; the state machine knows of it already.
@@ -170,7 +188,7 @@ extension RaftManager {
         replica.directory.trim(
             replica.id,
             below: replica.stateMachine.firstOffset,
-            upTo: replica.applied
+            upTo: replica.lastDispensableEntry
         ) { result in
             loop.execute {
                 let manager = bound.value

@@ -59,6 +59,11 @@ public protocol StateMachine: AnyObject {
     /// The first offset whose record is not forgotten, for a group that keeps records.
     var firstOffset: Offset { get }
 
+    /// The oldest entry that has to stay although its records may be forgotten; nil if none has.
+    ///
+    /// When it rises, the state machine calls ``Replica/forgetRecords()``.
+    var firstNeededEntry: LogIndex? { get }
+
     /// The applied state as bytes, or nil for a group that keeps records.
     func takeSnapshot() -> [UInt8]?
 
@@ -92,6 +97,9 @@ extension StateMachine {
 
     /// Nothing is forgotten.
     public var firstOffset: Offset { 0 }
+
+    /// No entry is read again.
+    public var firstNeededEntry: LogIndex? { nil }
 
     /// Whoever proposes without tickets waits for none.
     public func proposalEnded(_ ticket: ProposalTicket, _ outcome: ProposalOutcome) {}

@@ -306,8 +306,8 @@ private struct GroupVerifier {
             return "stamped with epoch \(header.leaderEpoch) in term \(row.term)"
         }
         guard header.offsetCount == row.offsetCount,
-            header.recordCount == row.offsetCount
-                || (isCleaned && 0..<row.offsetCount ~= header.recordCount)
+            // A leader takes delayed records out of a batch, but never all of them.
+            header.recordCount <= row.offsetCount, header.recordCount >= (isCleaned ? 0 : 1)
         else {
             return "\(header.recordCount) records on \(row.offsetCount) offsets"
         }

@@ -83,6 +83,11 @@ public struct BrokerSettings: Equatable, Sendable {
     public var groups: GroupSettings
     /// Transactions.
     public var transactions: TransactionSettings
+    /// `delayed_messages_max`: how many delayed messages all replicas here hold, 1,000 to
+    /// 20,000,000; default 5,000,000.
+    public var delayedMessagesMax: Int
+    /// `check_backs`: who is asked about half messages; at most 16, by default none.
+    public var checkBacks: [CheckBackSettings]
     /// Tokens of clients.
     public var oauth: OAuthSettings
     /// `login_lifetime_minutes`: after so long clients have to log in again, 0 (never) to 525,600
@@ -168,6 +173,7 @@ public struct BrokerSettings: Equatable, Sendable {
         access = reader.accessSettings()
         groups = reader.groupSettings()
         transactions = reader.transactionSettings()
+        (delayedMessagesMax, checkBacks) = (reader.delayedMessagesMax(), reader.checkBacks())
         oauth = reader.oauthSettings()
         reader.check(oauth, for: clientListeners)
         loginLifetime = reader.loginLifetime()

@@ -88,6 +88,8 @@ extension BrokerSettings {
         keys.compare("offsets_retention_minutes", \.groups.offsetsRetention)
         keys.compare("transaction_max_timeout_ms", \.transactions.timeoutMax)
         keys.compare("transactional_id_expiration_minutes", \.transactions.idExpiration)
+        keys.compare("delayed_messages_max", \.delayedMessagesMax)
+        keys.compare("check_backs", \.checkBacks)
         keys.compare("oauth.issuer", \.oauth.issuer)
         keys.compare("oauth.audience", \.oauth.audience)
         keys.compare("oauth.jwks", \.oauth.keys)

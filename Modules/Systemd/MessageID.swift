@@ -139,6 +139,10 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let messageRejected = MessageID("764243e95f264fbd9b2f77a10c4ac3ea")
     /// The broker has not heard how the unit of a message has ended.
     public static let messageLockLost = MessageID("c0b771137eba4090aa9244559a766d06")
+    /// Delayed messages or dead letters are due and cannot be handed over.
+    public static let messagesWait = MessageID("aa87f0a4718d464e992477390f7d893b")
+    /// A broker has decided a half message.
+    public static let halfMessageDecided = MessageID("53dce8938e0c4888913ea0abf732c59e")
     /// A peer was refused.
     public static let peerRefused = MessageID("ed40d06b1b72419b90b662c1423003a7")
     /// A client's connection was refused, since a limit is reached.
@@ -169,6 +173,7 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         entryRepaired, entryMended, entryLost, diskSlow, diskLow, diskFull, diskHasRoom,
         directoryMissing, transactionHangs, transactionEnded,
         messagesNotRead, unitNotStarted, messageRejected, messageLockLost,
+        messagesWait, halfMessageDecided,
         peerRefused, clientRefused,
         certificateTaken, certificateRefused, certificateExpires, certificateOfAnother,
     ]

@@ -491,9 +491,8 @@ extension MetricName {
         offsetCommits, transactions, logins,
         metadataVersion, controllerLeader, brokers, topics, reconcilerPending, metadataPushes,
         httpRequests,
+        delayedMessages, delayedMessagesEnded, delayLateness, halfMessages, halfChecks,
         buildInfo, logEntriesDropped, auditLinesLost, seriesDropped, processResidentMemory,
-        processCPU,
-        processOpenFiles,
-        processStartTime,
+        processCPU, processOpenFiles, processStartTime,
     ]
 }

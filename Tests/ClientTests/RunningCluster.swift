@@ -23,6 +23,8 @@ struct RunningCluster: SuiteTrait, TestScoping {
         var shape = ClusterShape()
         shape.brokerSettings["message_bytes_max"] = "1048576"
         shape.brokerSettings["rack"] = "rack-%N"
+        shape.brokerSettings["check_backs"] =
+            "{echo: {command: [/bin/sh, -c, 'echo $MARTLET_NAME | cut -d- -f1']}}"
         let keys = try Places.makeDirectory("keys")
         defer { Places.remove(keys) }
         if isSecure {

@@ -26,6 +26,8 @@ struct OracleTests {
         "BalanceClusterResponse", "DescribeChangesRequest", "DescribeChangesResponse",
         "DescribeActivityRequest", "DescribeActivityResponse", "DescribeEventsRequest",
         "DescribeEventsResponse",
+        "ListDelayedMessagesRequest", "ListDelayedMessagesResponse",
+        "DecideDelayedMessagesRequest", "DecideDelayedMessagesResponse",
         "OffsetCommitKey", "OffsetCommitValue", "GroupMetadataKey", "GroupMetadataValue",
         "TransactionLogKey", "TransactionLogValue",
         "ConsumerGroupMetadataValue",

@@ -69,6 +69,8 @@ import Testing
         ShareGroupStatePartitionMetadataValue.self,
         DescribeActivityRequest.self, DescribeActivityResponse.self,
         DescribeEventsRequest.self, DescribeEventsResponse.self,
+        ListDelayedMessagesRequest.self, ListDelayedMessagesResponse.self,
+        DecideDelayedMessagesRequest.self, DecideDelayedMessagesResponse.self,
         OffsetForLeaderEpochRequest.self, OffsetForLeaderEpochResponse.self,
         DescribeLogDirsRequest.self, DescribeLogDirsResponse.self,
         DescribeProducersRequest.self, DescribeProducersResponse.self,

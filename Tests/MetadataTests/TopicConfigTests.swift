@@ -141,3 +141,20 @@ import Testing
         #expect(configs.isDeleted && configs.entries.count == 2)
     }
 }
+
+@Suite struct DelayConfigTests {
+    @Test func `the keys of delays wait until every daemon knows them`() {
+        for (key, value) in [("martlet.delay.enable", "false"), ("martlet.retry.max", "2")] {
+            let configs = TopicConfigs([ConfigEntry(key, value)])
+            #expect(TopicConfig.refusal(of: configs, featureLevel: 8)?.contains("0.9.0") == true)
+            #expect(TopicConfig.refusal(of: configs, featureLevel: FeatureLevel.delays) == nil)
+        }
+    }
+
+    @Test func `a topic names neither an address, nor a command, nor an internal topic`() {
+        #expect(TopicConfig.martletHalfCheck.refusal(of: "http://host/") != nil)
+        #expect(TopicConfig.martletHalfCheck.refusal(of: "/bin/sh") != nil)
+        #expect(TopicConfig.martletDeadLetterTopic.refusal(of: "__consumer_offsets") != nil)
+        #expect(TopicConfig.martletDeadLetterTopic.refusal(of: "jobs.dead") == nil)
+    }
+}

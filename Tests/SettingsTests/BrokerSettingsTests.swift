@@ -16,6 +16,29 @@ private func problems(_ text: String) -> [String] {
 private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
 
 @Suite struct BrokerSettingsTests {
+    @Test func `a check-back is an address or a program, and nothing else`() throws {
+        let text = """
+            check_backs:
+              a: {url: "http://shop.example?x=1"}
+              b: {command: [/bin/check, -q], timeout_ms: 50}
+            """
+        let address = try #require(Address("shop.example:80"))
+        let checks = try BrokerSettings.parse(least + text).checkBacks
+        #expect(
+            checks.map(\.target) == [
+                .http(address, path: "/?x=1"), .command(["/bin/check", "-q"]),
+            ]
+        )
+        #expect(checks.map(\.timeout) == [.seconds(5), .milliseconds(50)])
+        for wrong in [
+            "{}", "{command: [check]}", #"{url: "https://a/"}"#, #"{url: "http://a/b c"}"#,
+            #"{url: "http://u:p@a/"}"#, #"{url: "http://a/", command: [/bin/check]}"#,
+        ] {
+            let found = problems(least + "check_backs: {a: \(wrong)}")
+            #expect(found.count == 1 && found[0].contains("check_backs.a"), "\(wrong)")
+        }
+    }
+
     @Test func `the least that works has every default`() throws {
         let settings = try BrokerSettings.parse(least)
         #expect(settings.brokerID == 1)

@@ -30,6 +30,7 @@ import Testing
         "group_max_size": "7", "offsets_retention_minutes": "7",
         "transaction_topic_partitions": "7", "transaction_topic_replication_factor": "7",
         "transaction_max_timeout_ms": "7", "transactional_id_expiration_minutes": "7",
+        "delayed_messages_max": "7000",
         "group_initial_rebalance_delay_ms": "7", "wal_file_bytes": "2MiB", "wal_files": "7",
         "tail_cache_bytes": "2MiB", "segment_bytes": "2MiB", "broker_silence_ms": "777",
         "catch_up_bytes_per_second": "2MiB", "catch_up_queue_bytes": "2MiB",

@@ -13,7 +13,7 @@ import Testing
         "Compression": 2, "Telemetry": 2, "CYAML": 2, "Settings": 2, "Security": 2,
         "COpenSSL": 2, "Cryptography": 2, "Certificates": 2, "TLS": 2, "CPCRE2": 2, "Patterns": 2,
         "RaftLog": 3, "Compaction": 3, "InterBroker": 3, "KafkaClient": 3, "Backup": 3, "Daemon": 3,
-        "JournalHistory": 3, "ActivityLog": 3,
+        "JournalHistory": 3, "CheckBack": 3, "ActivityLog": 3,
         "RaftHost": 4, "RaftTransport": 4, "ClusterView": 4,
         "Activator": 5,
         "Controller": 5, "BrokerServer": 5, "Console": 5,
@@ -158,12 +158,13 @@ import Testing
             ("CZstd", ["Compression"]), ("COpenSSL", ["Cryptography", "Certificates"]),
             ("NIOSSL", ["TLS"]), ("CPCRE2", ["Patterns"]),
             // Files of data belong to Disk. The others read a setting, a credential or /proc, set
-            // up threads and signals, look addresses up, read certificates, and hand a message to a unit.
+            // up threads and signals, look addresses up, read certificates, hand a message to a
+            // unit, and ask check-backs.
             (
                 "Glibc",
                 [
                     "Disk", "Settings", "Systemd", "Telemetry", "Daemon", "DaemonAssembly",
-                    "InterBroker", "TLS", "Activator",
+                    "InterBroker", "TLS", "Activator", "CheckBack",
                 ]
             ),
             (

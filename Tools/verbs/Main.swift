@@ -6,6 +6,7 @@ import CertVerb
 import ClusterVerb
 import ConsumeVerb
 import DeadLettersVerb
+import DelayedVerb
 import Glibc
 import GroupVerb
 import LogVerb
@@ -28,7 +29,8 @@ import WhyVerb
 enum Main {
     static let verbs = [
         aclVerb, auditVerb, backupVerb, benchVerb, certVerb, clusterVerb, consumeVerb,
-        deadLettersVerb, groupVerb, logVerb, metricsVerb, mirrorVerb, produceVerb, restoreVerb,
+        deadLettersVerb, delayedVerb, groupVerb, logVerb, metricsVerb, mirrorVerb, produceVerb,
+        restoreVerb,
         topVerb, topicVerb, txnVerb, userVerb, whyVerb,
     ]
 

@@ -89,6 +89,8 @@ struct CheckedBatch: Sendable {
     var maxTimestamp: Int64?
     /// Whether that is the time of every record from now on.
     var isAppendTime = false
+    /// The records that are to wait; they are in `records` only if no others are.
+    var held: HeldBatch?
 }
 
 /// The way of one batch from a request to its partition.
@@ -155,7 +157,8 @@ private struct PartitionProduce {
         _ header: RecordBatchHeader,
         for partition: Partition
     ) {
-        let batch = RecordInspector.Batch(records, header, partition.recordRules)
+        var batch = RecordInspector.Batch(records, header, partition.recordRules)
+        if batch.rules.delays != nil { batch.now = broker.shard.delays.now() }
         if let result = broker.shard.inspector.inspectAtOnce(batch, of: client) {
             return append(records, header, result, to: partition)
         }
@@ -163,6 +166,7 @@ private struct PartitionProduce {
         broker.shard.inspector.inspect(batch, of: client) { result in
             // The partition may have gone meanwhile.
             guard let partition = broker.shard.table.partition(of: group) else {
+                broker.shard.inspector.release(result.bytesMade)
                 return produces.fail(part, .notLeaderOrFollower)
             }
             append(records, header, result, to: partition)
@@ -181,12 +185,19 @@ private struct PartitionProduce {
             var batch = CheckedBatch(
                 records: admitted.recompressed ?? records,
                 producer: ProducerBatch(header),
-                maxTimestamp: admitted.maxTimestamp
+                maxTimestamp: admitted.maxTimestamp,
+                held: admitted.held
             )
-            if partition.recordRules.usesAppendTime {
+            let bytesMade = admitted.bytesMade
+            if let held = admitted.held,
+                let refusal = partition.refusal(of: held.records, from: batch.producer)
+            {
+                broker.shard.inspector.release(bytesMade)
+                return produces.fail(part, refusal)
+            }
+            if partition.recordRules.usesAppendTime, admitted.held?.records.isAll != true {
                 (batch.maxTimestamp, batch.isAppendTime) = (broker.unixMilliseconds, true)
             }
-            let bytesMade = admitted.recompressed?.readableBytes ?? 0
             if bytesMade > 0 { ProduceTable.reserve(bytesMade, of: connection, broker.shard) }
             let ticket = produces.appending(
                 batch,

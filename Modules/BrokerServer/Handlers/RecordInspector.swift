@@ -29,9 +29,18 @@ final class RecordInspector {
 
         fileprivate var result: Inspected { rules.admit(bytes, header, now: now) }
 
+        /// Whether new bytes may be made of it, perhaps far more than it has.
+        fileprivate var mayChange: Bool {
+            guard rules.newCodec(for: header) == nil else { return true }
+            guard rules.delays != nil else { return false }
+            return header.attributes.codec != 0
+                || bytes.readableBytes > RecordInspector.lightBytesMax
+                || bytes.withUnsafeReadableBytes { DelayRules.mayConcern($0) }
+        }
+
         /// Whether a look inside costs so little that the event loop can take it.
         fileprivate var isLight: Bool {
-            guard rules.newCodec(for: header) == nil else { return false }
+            guard !mayChange else { return false }
             return !rules.checksRecords
                 || header.attributes.codec == 0
                     && bytes.readableBytes <= RecordInspector.lightBytesMax
@@ -130,7 +139,7 @@ final class RecordInspector {
             bytes += batch.bytes.readableBytes
             guard turn.isEmpty || bytes <= Self.turnBytesMax else { break }
             turn.append(batch)
-            if batch.rules.newCodec(for: batch.header) != nil { compresses = true }
+            compresses = compresses || batch.mayChange
         }
         if compresses {
             guard isNext, !isCompressing, madeBytes < madeBytesMax else { return false }
@@ -186,6 +195,6 @@ final class RecordInspector {
 }
 
 extension RecordInspector.Inspected {
-    /// The bytes of a recompressed batch; 0 if there is none.
-    fileprivate var bytesMade: Int { (try? get())?.recompressed?.readableBytes ?? 0 }
+    /// The bytes of a recompressed batch and of records that wait; 0 if there are none.
+    var bytesMade: Int { (try? get())?.bytesMade ?? 0 }
 }

@@ -41,6 +41,11 @@ struct AdmittedBatch: Sendable {
     var recompressed: ByteBuffer?
     /// The greatest time of its records, if its header tells another one.
     var maxTimestamp: Int64?
+    /// The records that were taken out of it, since they are to wait.
+    var held: HeldBatch?
+
+    /// The memory of what was made, beside that of the request.
+    var bytesMade: Int { (recompressed?.readableBytes ?? 0) + (held?.records.bytes.count ?? 0) }
 }
 
 /// The rules that the records of a batch must follow to enter the log, and how they are changed.
@@ -68,6 +73,8 @@ struct RecordRules: Equatable, Sendable {
     var compressionLevel: Int?
     /// The largest batch that may enter the log; bytes.
     var messageBytesMax = MessageSize.bytesMax
+    /// What headers can ask for; nil unless the topic has `martlet.delay.enable`.
+    var delays: DelayRules?
 
     /// 64 MiB; more only where the topic takes uncompressed batches that are larger.
     static let decompressedBytesLeast = 64 << 20
@@ -82,6 +89,10 @@ struct RecordRules: Equatable, Sendable {
         // Most topics have no settings, and this runs for all topics whenever one changes.
         guard !configs.entries.isEmpty else { return }
         needsKeys = configs.isCompacted
+        if configs.hasDelays {
+            let retryMax = configs.retryMax ?? TopicConfigs.usualRetryMax
+            delays = DelayRules(backoff: configs.retryBackoff, retryMax: retryMax)
+        }
         usesAppendTime = configs.usesAppendTime
         if !usesAppendTime {
             pastMax = configs.messageTimestampBeforeMaxMs
@@ -116,7 +127,9 @@ struct RecordRules: Equatable, Sendable {
         return batch.withUnsafeReadableBytes { bytes in
             let packed = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
             guard header.attributes.codec != 0 || codec != nil else {
-                return walk(packed, header, now: now)
+                let walked = walk(packed, header, now: now)
+                guard delays != nil, case .success = walked else { return walked }
+                return holdBack(packed, header, now: now) ?? walked
             }
             do throws(CompressionError) {
                 let records = try CompressionCodec.records(
@@ -128,6 +141,11 @@ struct RecordRules: Equatable, Sendable {
                     checksRecords
                     ? records.withUnsafeBytes { walk($0, header, now: now) }
                     : .success(AdmittedBatch())
+                if delays != nil, case .success = walked,
+                    let divided = records.withUnsafeBytes({ holdBack($0, header, now: now) })
+                {
+                    return divided
+                }
                 guard let codec, case .success(let admitted) = walked else { return walked }
                 return try compress(records, codec, behind: bytes).map {
                     AdmittedBatch(recompressed: $0, maxTimestamp: admitted.maxTimestamp)
@@ -226,7 +244,7 @@ struct RecordRules: Equatable, Sendable {
 
 extension ProduceRefusal {
     /// Refuses a batch that cannot be decompressed or compressed.
-    fileprivate init(_ error: CompressionError) {
+    init(_ error: CompressionError) {
         switch error {
         // A client that can sends the records again in smaller batches.
         case .tooLarge: self.init(.messageTooLarge, "the batch has \(error)")

@@ -381,6 +381,17 @@ enum KafkaRequests {
             DescribeChangesHandler.handle
         ),
         KafkaRequestEntry(
+            .listDelayedMessages,
+            needs: [.topic(.read)],
+            hasLongAnswers: true,
+            DelayHandlers.list
+        ),
+        KafkaRequestEntry(
+            .decideDelayedMessages,
+            needs: [.topic(.delete), .topic(.write)],
+            DelayHandlers.decide
+        ),
+        KafkaRequestEntry(
             .describeActivity,
             needs: [],
             requestBytesMax: 256 << 10,

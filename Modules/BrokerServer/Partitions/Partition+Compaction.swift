@@ -66,7 +66,10 @@ extension Partition {
         let since = cleaning.dueSince ?? now
         cleaning.dueSince = since
         let waits = now - since < Self.patienceForOthers
-        let last = waits ? replica.lastEntryOfOthers : replica.applied
+        let last = min(
+            waits ? replica.lastEntryOfOthers : replica.applied,
+            replica.lastDispensableEntry
+        )
         // What is left of the records before the log may have to be cleaned again without others.
         let isLearnt = replica.log.learntEndOffset >= replica.log.entriesStartOffset
         guard last >= replica.log.firstIndex || !isLearnt else { return nil }

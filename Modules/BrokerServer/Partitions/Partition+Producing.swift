@@ -58,6 +58,9 @@ extension Partition {
             producers.propose(producer)
             recentRejections.forget(producer.producerID)
         }
+        if let held = batch.held {
+            return propose(batch, holding: held.records, acknowledgement, ticket, to: replica)
+        }
         let payload = batch.payload(stamp: replica.nextStamp)
         isProposing = true
         replica.propose(payload, acknowledgement, ticket)

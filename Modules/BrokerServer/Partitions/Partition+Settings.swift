@@ -24,6 +24,7 @@ extension Shard {
         // Compaction would drop an acknowledged record that has no key.
         partition.recordRules.checksRecords =
             options.checksRecords || partition.recordRules.needsKeys
+            || partition.recordRules.delays != nil
     }
 }
 

@@ -82,6 +82,8 @@ public final class Partition {
     var shareLeader: ShareLeader?
     /// Batches that wait until their transactions are confirmed.
     var confirmations = TransactionConfirmations()
+    /// The messages that consumers do not see yet; nil until there has been one.
+    var delays: PartitionDelays?
     /// Where the log begins, and what its segments hold.
     var history = LogHistory()
     /// When segments end and records go: as the topic's settings say, or by the size of the state.
@@ -150,6 +152,7 @@ public final class Partition {
         groups = nil
         transactionalIDs?.stopped()
         transactionalIDs = nil
+        delays.take()?.stopped()
         failDuplicates()
         failConfirmations()
         followLeadershipWithShares(isNewTerm: true)
@@ -206,6 +209,7 @@ extension Partition: StateMachine {
             commit(batch, row) { bytes }
         }
         highWatermark = row.nextOffset
+        delays?.takeBatch(row, checksum: RecordBatchHeader(bytes)?.crc)
         groups?.replay(bytes, baseOffset: row.baseOffset)
         transactionalIDs?.replay(bytes)
     }
@@ -219,7 +223,8 @@ extension Partition: StateMachine {
 
     /// Learns of a batch that entered the log and is not committed yet.
     public func appended(_ row: EntryRow, _ payload: Payload) {
-        guard row.isBatch, let batch = ProducerBatch(payload) else { return }
+        guard row.isBatch else { return appendedNote(row, payload) }
+        guard let batch = ProducerBatch(payload) else { return }
         var coordinatorEpoch: Int32 = -1
         if batch.kind == .marker {
             guard let marker = TransactionMarker(batch: payload.copyBytes()) else { return }
@@ -247,6 +252,7 @@ extension Partition: StateMachine {
             commit(batch, row) { payload.copyBytes() }
             answerDuplicates(of: batch, baseOffset: row.baseOffset.rawValue)
         }
+        delays?.takeBatch(row, checksum: payload.batchChecksum)
         appliedBytes &+= UInt64(row.length)
         if isConfirmedLeader {
             traffic.recordsIn &+= Int64(row.offsetCount)
@@ -282,6 +288,7 @@ extension Partition: StateMachine {
     /// Takes a command, or an accepted target, which may stand beside a change of members.
     private func accept(_ row: EntryRow, _ bytes: [UInt8]) {
         if let command = LogCommand(row, bytes) {
+            applyToDelays(command, row)
             if case .endSegment = command { openNoticed = nil }
             history.apply(command, at: row.baseOffset)
             applyToShares(command)
@@ -321,6 +328,7 @@ extension Partition: StateMachine {
         groups?.leadershipChanged(new)
         transactionalIDs?.leadershipChanged(new)
         followLeadershipWithShares(isNewTerm: new.term != old.term)
+        delays?.leadershipChanged()
         if mustWakeFetches { observer?.partitionMoved(self) }
         observer?.leadershipChanged(of: self)
     }
@@ -345,6 +353,7 @@ extension Partition: StateMachine {
         if let groups { state.groups = groups.captureRecords() }
         if let transactionalIDs { state.groups = transactionalIDs.captureRecords() }
         if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
+        if let held = delays?.held, !held.isEmpty { state.sections[.delays] = { held.encoded() } }
         let captured = state
         return { captured.encoded() }
     }
@@ -379,6 +388,7 @@ extension Partition: StateMachine {
             return false
         }
         self.shares = shares
+        guard restoreDelays(state.sections[.delays]?()) else { return false }
         highWatermark = state.highWatermark
         acceptedTarget = state.acceptedTarget
         history = state.history

@@ -19,6 +19,8 @@ struct PartitionState: Sendable {
     enum Section: UInt8, CaseIterable, Sendable {
         /// What share groups have done with the records.
         case shares = 1
+        /// Which messages are held back.
+        case delays = 2
     }
 
     var highWatermark: Offset

@@ -10,7 +10,7 @@ extension ProducerBatch {
             producerID: header.producerID,
             epoch: header.producerEpoch,
             firstSequence: header.baseSequence,
-            recordCount: header.recordCount,
+            recordCount: header.offsetCount,
             kind: Kind(header.attributes)
         )
     }
@@ -30,7 +30,7 @@ extension ProducerBatch {
             producerID: batch.producerID,
             epoch: batch.producerEpoch,
             firstSequence: batch.baseSequence,
-            recordCount: batch.recordCount,
+            recordCount: batch.offsetCount,
             kind: Kind(RecordBatchHeader.Attributes(rawValue: batch.attributes))
         )
     }

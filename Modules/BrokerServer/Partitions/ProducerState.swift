@@ -20,7 +20,7 @@ public struct ProducerBatch: Equatable, Sendable {
     /// The sequence number of the batch's first record; -1 for markers, and for batches that a
     /// coordinator writes in a producer's name.
     public var firstSequence: Int32
-    /// The number of records; at least 1.
+    /// The number of records that the producer has sent, delayed ones included; at least 1.
     public var recordCount: Int32
     /// What it is to the producer's transaction.
     public var kind: Kind

@@ -32,7 +32,7 @@ final class Shard {
     /// The produce requests that are under way.
     private(set) lazy var produces = ProduceTable(self)
     /// Looks into the records that clients produce.
-    private(set) lazy var inspector = RecordInspector(
+    lazy var inspector = RecordInspector(
         eventLoop: eventLoop,
         executor: ThreadExecutor(name: "records"),
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
@@ -51,6 +51,8 @@ final class Shard {
     private(set) lazy var reassigner = Reassigner(self)
     /// What keeps the logs from growing for ever.
     private(set) lazy var upkeep = LogUpkeep(self)
+    /// What partitions share for the messages that they hold back.
+    private(set) lazy var delays = DelayService(self)
     /// What takes longer than a turn of the loop may.
     let background: BackgroundWork
     /// What the whole broker shares; only the broker replaces it.
@@ -120,6 +122,7 @@ final class Shard {
         transactions?.tick()
         reassigner.tick()
         shares.tick()
+        delays.tick(ticks)
         announceNews(ticks)
         guard ticks % 10 == 0 else { return }
         upkeep.tendLogs()

@@ -18,6 +18,8 @@ public final class SharedLimits: Sendable {
     let controllersClock = ControllersClock()
     /// How many partitions the fetch sessions of all clients hold.
     let sessionPartitions = Atomic(0)
+    /// How many messages all replicas hold back, half messages by their weight.
+    let heldMessages = Atomic(0)
     /// The connections of clients.
     let connections: Mutex<ConnectionLimits>
     /// What clients have used of their quotas.

@@ -243,6 +243,10 @@ extension ApiKey {
         case .describeChanges: (DescribeChangesRequest.self, DescribeChangesResponse.self)
         case .describeActivity: (DescribeActivityRequest.self, DescribeActivityResponse.self)
         case .describeEvents: (DescribeEventsRequest.self, DescribeEventsResponse.self)
+        case .listDelayedMessages:
+            (ListDelayedMessagesRequest.self, ListDelayedMessagesResponse.self)
+        case .decideDelayedMessages:
+            (DecideDelayedMessagesRequest.self, DecideDelayedMessagesResponse.self)
         }
     }
 }

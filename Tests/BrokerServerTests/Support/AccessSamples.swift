@@ -61,6 +61,8 @@ enum AccessSamples {
         case .describeChanges: DescribeChangesRequest()
         case .describeActivity: DescribeActivityRequest()
         case .describeEvents: DescribeEventsRequest()
+        case .listDelayedMessages: with(ListDelayedMessagesRequest()) { $0.topicName = name }
+        case .decideDelayedMessages: with(DecideDelayedMessagesRequest()) { $0.topicName = name }
         }
     }
 

@@ -68,6 +68,9 @@ class SimulatedCluster {
 
     /// Whether records that one broker sends to another only seem to be written.
     func losesRecords() -> Bool { false }
+
+    /// Whether a message of Raft carries only its first entry.
+    func cutsAppend() -> Bool { false }
 }
 
 // MARK: Time

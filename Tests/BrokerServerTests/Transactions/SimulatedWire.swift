@@ -33,8 +33,9 @@ final class SimulatedWire: RaftSender, BrokerAccess {
     func send(_ group: RaftGroupID, _ message: Message, chain: UInt64?, on lane: RaftLane) {
         // The receiver gets bytes, and no memory of the sender.
         var copy = message
+        let count = message.entries.count > 1 && simulation.cutsAppend() ? 1 : Int.max
         copy.entries = EntryList(
-            message.entries.map { entry in
+            message.entries.prefix(count).map { entry in
                 var copy = entry
                 copy.payload = Payload(entry.payload.copyBytes())
                 return copy

@@ -1,0 +1,226 @@
+import KafkaProtocol
+import Metadata
+import Model
+import NIOCore
+import RaftHost
+import RaftLog
+import Telemetry
+
+/// What a partition's leader does about held messages during one term.
+///
+/// It keeps nothing that the next leader would need. When the term ends it is let go, and answers
+/// that come later find nobody.
+/// - Thread: the shard's event loop.
+final class DelayLeader {
+    let term: Term
+    unowned let partition: Partition
+    private unowned let delays: PartitionDelays
+    let service: DelayService
+    /// Messages whose removal is under way: nobody else may deliver or cancel them.
+    var busy: Set<UInt64> = []
+    private lazy var deliveries = HandOver(.delayed, self)
+    private lazy var letters = HandOver(.dead, self)
+    private lazy var checks = HalfChecks(self)
+    private var isMoving = false
+    /// When messages were last moved, and how many bytes the partition had applied by then.
+    private var lastMove: (time: Int64, bytes: UInt64)?
+
+    private static let moveBytesMax = 1 << 20
+    /// After this time messages are moved, however little disk is won by that; milliseconds.
+    private static let movePause: Int64 = 3_600_000
+
+    init(_ partition: Partition, _ delays: PartitionDelays, _ service: DelayService, term: Term) {
+        self.partition = partition
+        self.delays = delays
+        self.service = service
+        self.term = term
+    }
+
+    var held: HeldMessages { delays.held }
+
+    /// The topic's settings as they are now.
+    var configs: TopicConfigs {
+        partition.produces.shard.shared.metadata.configs(ofTopic: partition.topic) ?? .defaults
+    }
+
+    func begin() {
+        deliveries.reload()
+        letters.reload()
+        checks.reload()
+    }
+
+    func end() {
+        deliveries.end()
+        letters.end()
+    }
+
+    /// Acts on what committed notes have brought about.
+    func take(_ changes: [HeldMessages.Change]) {
+        for change in changes {
+            switch change {
+            case .ready(let message): expect(message)
+            case .prepared(let name): checks.expect(name)
+            case .decided(let name, _, count: 0): service.decidedNothing(name, in: partition)
+            case .decided(_, let outcome, let count): service.metrics.decided(outcome, count)
+            }
+        }
+        deliveries.plan()
+        letters.plan()
+    }
+
+    private func expect(_ message: HeldMessage, notBefore time: Int64 = 0) {
+        guard message.kind != .prepared else { return }
+        let item = DueQueue.Item(due: max(message.due, time), id: message.id)
+        (message.kind == .dead ? letters : deliveries).insert(item)
+    }
+
+    /// Learns that the removal of messages is over; those that are still held wait again.
+    func release(_ ids: [UInt64], notBefore time: Int64 = 0) {
+        for id in ids {
+            busy.remove(id)
+            if let message = held.messages[id] { expect(message, notBefore: time) }
+        }
+    }
+
+    /// Does the regular work; called ten times a second.
+    func tick(_ ticks: UInt64) {
+        // The machine's clock may have been set since the timers were.
+        deliveries.plan()
+        letters.plan()
+        checks.tick()
+        if ticks % 10 == 0 { moveIfDue() }
+    }
+}
+
+// MARK: What clients ask for
+
+extension DelayLeader {
+    /// Drops messages; the completion hears how many there were that were not on their way yet.
+    func cancel(_ wanted: [UInt64], completion: @escaping (KafkaError, Int) -> Void) {
+        let ids = wanted.filter { held.messages[$0] != nil && busy.insert($0).inserted }
+        guard !ids.isEmpty else { return completion(.none, 0) }
+        partition.propose(ids.map { .remove(id: $0) }) { [weak self, service] error in
+            self?.release(ids)
+            if error == .none { service.metrics.cancelled.add(ids.count) }
+            completion(error, ids.count)
+        }
+    }
+
+    /// Decides half messages; the completion hears how many there were of these names.
+    func decide(
+        _ wanted: [String],
+        _ outcome: HalfOutcome,
+        completion: @escaping (KafkaError, Int) -> Void
+    ) {
+        let names = Set(wanted).filter { held.halves[$0] != nil }.sorted()
+        guard !names.isEmpty else { return completion(.none, 0) }
+        let count = names.reduce(0) { $0 + (held.halves[$1]?.ids.count ?? 0) }
+        partition.propose(names.map { .decide(name: $0, outcome) }) { completion($0, count) }
+    }
+}
+
+// MARK: Moving
+
+extension DelayLeader {
+    /// Writes messages to the end of the log whose segments only they keep on disk.
+    ///
+    /// So that this costs no more than the writing of records, it waits until as many bytes have
+    /// come as are held, or for an hour.
+    private func moveIfDue() {
+        let start = partition.compaction == nil ? partition.history.start : partition.highWatermark
+        guard !isMoving, let end = held.segmentEnd(notAfter: start),
+            let oldest = held.messages.oldestEntry, oldest < end
+        else { return }
+        let now = service.now()
+        if let lastMove, now - lastMove.time < Self.movePause,
+            partition.appliedBytes &- lastMove.bytes < UInt64(held.bytes)
+        {
+            return
+        }
+        isMoving = true
+        move(after: 0, before: end)
+    }
+
+    private func move(after id: UInt64, before end: LogIndex) {
+        var (messages, bytes) = ([HeldMessage](), 0)
+        held.messages.visit(after: id, before: end) { message in
+            messages.append(message)
+            bytes += message.length
+            return bytes < Self.moveBytesMax && messages.count < HandOver.countMax
+        }
+        guard let last = messages.last, partition.replica?.takesClientRecords == true else {
+            return endMove(isDone: messages.isEmpty)
+        }
+        partition.read(messages) { found in
+            (found.map { DelayNote.Step.move(id: $0.id, length: $0.length) }, found.allBytes)
+        } completion: { [weak self] made, _ in
+            guard let self else { return }
+            // What is damaged stays where it is, and is tried again with the next move.
+            guard let (steps, bytes) = made else { return move(after: last.id, before: end) }
+            partition.propose(steps, bytes) { [weak self] error in
+                guard error == .none else { return self?.endMove(isDone: false) ?? () }
+                self?.move(after: last.id, before: end)
+            }
+        }
+    }
+
+    private func endMove(isDone: Bool) {
+        isMoving = false
+        if isDone { lastMove = (service.now(), partition.appliedBytes) }
+    }
+}
+
+// MARK: Reading
+
+/// A held message with its bytes.
+@dynamicMemberLookup
+struct ReadMessage: Sendable {
+    let message: HeldMessage
+    /// See `StoredMessage`.
+    let bytes: [UInt8]
+
+    subscript<Value>(dynamicMember path: KeyPath<HeldMessage, Value>) -> Value {
+        message[keyPath: path]
+    }
+}
+
+extension [ReadMessage] {
+    fileprivate var allBytes: [UInt8] { reduce(into: []) { $0 += $1.bytes } }
+}
+
+extension Partition {
+    /// Messages that could not be read.
+    typealias Unread = [(id: UInt64, error: RaftLogError)]
+
+    /// Reads held messages from the log.
+    ///
+    /// - Parameters:
+    ///   - make: makes of those that can be read what is wanted, on the reader's thread.
+    ///   - completion: called on the event loop; with nil if none could be read. The replica has
+    ///     heard of damage by then, and repairs it.
+    func read<Value: Sendable>(
+        _ messages: [HeldMessage],
+        _ make: @escaping @Sendable ([ReadMessage]) -> Value,
+        completion: @escaping (Value?, Unread) -> Void
+    ) {
+        guard let replica else {
+            return completion(nil, messages.map { ($0.id, .unknownGroup(identity.group)) })
+        }
+        let parts = messages.map {
+            PayloadPart(index: $0.entry, position: Int($0.position), length: $0.length)
+        }
+        replica.readParts(parts, isWhole: StoredMessage.isWhole) { results in
+            var (found, unread) = ([ReadMessage](), Unread())
+            for (message, result) in zip(messages, results) {
+                switch result {
+                case .success(let bytes): found.append(ReadMessage(message: message, bytes: bytes))
+                case .failure(let error): unread.append((message.id, error))
+                }
+            }
+            return (found.isEmpty ? nil : make(found), unread)
+        } completion: { [weak self] (made: Value?, unread: Unread) in
+            if let error = unread.first?.error { _ = self?.readFailed(error) }
+            completion(made, unread)
+        }
+    }
+}

@@ -1,0 +1,134 @@
+import DequeModule
+import KafkaProtocol
+import Metadata
+import Model
+import NIOCore
+
+/// The question whether a half message is to be delivered.
+public struct HalfQuestion: Equatable, Sendable {
+    /// The topic that holds it.
+    public var topic: String
+    /// The partition that holds it.
+    public var partition: Int32
+    /// The name that its producer has given it.
+    public var name: String
+    /// Which check this is, counted from 1.
+    public var attempt: Int
+}
+
+/// What a check-back says of a half message.
+public enum HalfAnswer: Equatable, Sendable {
+    /// Consumers are to get it.
+    case commit
+    /// It is to be dropped.
+    case rollback
+    /// It has said neither, for this reason.
+    case unknown(String)
+}
+
+/// Asks about a half message, on any thread, and calls back once within a limited time.
+public typealias HalfCheck =
+    @Sendable (HalfQuestion, _ completion: @escaping @Sendable (HalfAnswer) -> Void) -> Void
+
+/// Asks about the half messages of a partition that wait too long, and decides them in the end.
+///
+/// Checks are counted by the leader alone: the next one begins with the first again.
+/// - Thread: the shard's event loop.
+final class HalfChecks {
+    private struct Waiting {
+        let name: String
+        /// Tells the half messages of a name from later ones of the same name.
+        let first: UInt64
+        /// When they were prepared, or last asked about; Unix milliseconds.
+        var since: Int64
+        var attempts = 0
+    }
+
+    private unowned let leader: DelayLeader
+    /// Those that were never asked about, and the others; each in the order of `since`.
+    private var queues: [Deque<Waiting>] = [[], []]
+
+    /// The most that are looked at in one turn of the loop.
+    private static let turnMax = 500
+
+    init(_ leader: DelayLeader) { self.leader = leader }
+
+    private var service: DelayService { leader.service }
+
+    /// Makes the queues from what is held.
+    func reload() {
+        let all = leader.held.halves.map { Waiting(name: $0, first: $1.first, since: $1.since) }
+        queues = [Deque(all.sorted { $0.first < $1.first }), []]
+    }
+
+    /// Learns of half messages with a new name.
+    func expect(_ name: String) {
+        guard let half = leader.held.halves[name] else { return }
+        queues[0].append(Waiting(name: name, first: half.first, since: half.since))
+        // Most are decided by their producers long before their first check.
+        guard queues[0].count + queues[1].count > 2 * leader.held.halves.count + 4_096 else {
+            return
+        }
+        queues = queues.map { Deque($0.lazy.filter(isUndecided)) }
+    }
+
+    private func isUndecided(_ one: Waiting) -> Bool {
+        leader.held.halves[one.name]?.first == one.first
+    }
+
+    /// Begins the checks that are due, as far as their check-back has room.
+    func tick() {
+        guard queues.contains(where: { !$0.isEmpty }) else { return }
+        let configs = leader.configs
+        let (check, end) = (configs.halfCheck, service.now() - configs.halfCheckMs)
+        for _ in 0..<Self.turnMax {
+            let times = queues.map { $0.first?.since ?? .max }
+            let place = times[0] <= times[1] ? 0 : 1
+            guard times[place] <= end, var one = queues[place].first else { return }
+            guard !isUndecided(one) || service.mayAsk(check) else { return }
+            queues[place].removeFirst()
+            guard isUndecided(one) else { continue }
+            one.attempts += 1
+            ask(one, check)
+        }
+    }
+
+    private func ask(_ one: Waiting, _ check: String?) {
+        guard let check else { return take(.unknown("the topic names no check-back"), of: one) }
+        let question = HalfQuestion(
+            topic: leader.partition.topic,
+            partition: leader.partition.id,
+            name: one.name,
+            attempt: one.attempts
+        )
+        service.ask(check, question) { [weak self] answer, isAtOnce in
+            self?.take(answer, of: one)
+            if !isAtOnce { self?.tick() }
+        }
+    }
+
+    private func take(_ answer: HalfAnswer, of one: Waiting) {
+        guard isUndecided(one) else { return }
+        let (outcome, cause): (HalfOutcome, String)
+        switch answer {
+        case .commit: (outcome, cause) = (.commit, "its check-back has said so")
+        case .rollback: (outcome, cause) = (.rollback, "its check-back has said so")
+        case .unknown(let reason):
+            let configs = leader.configs
+            guard one.attempts >= configs.halfCheckMax else { return waitAgain(one) }
+            outcome = configs.halfOutcome
+            cause = "\(one.attempts) checks have not decided it; at the last one \(reason)"
+        }
+        let partition = leader.partition
+        partition.propose([.decide(name: one.name, outcome)]) { [weak self, service] error in
+            guard error == .none else { return self?.waitAgain(one) ?? () }
+            service.tellOfDecision(outcome, of: one.name, in: partition, because: cause)
+        }
+    }
+
+    private func waitAgain(_ one: Waiting) {
+        var one = one
+        one.since = service.now()
+        queues[1].append(one)
+    }
+}

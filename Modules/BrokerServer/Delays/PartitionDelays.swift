@@ -1,0 +1,79 @@
+import KafkaProtocol
+import Metadata
+import Model
+import RaftHost
+import RaftLog
+
+/// The messages that one replica holds back, and what it does about them while it leads.
+///
+/// Only partitions that have had such a message have one.
+/// - Thread: the shard's event loop.
+final class PartitionDelays {
+    var held = HeldMessages()
+    /// Hands messages over; nil unless this replica leads and has applied all of former leaders.
+    private(set) var leader: DelayLeader?
+    private unowned let partition: Partition
+    private let service: DelayService
+    /// What the broker's limit knows of the messages here.
+    private var counted = 0
+    /// The oldest entry that was needed at the last look.
+    private var needed: LogIndex?
+
+    init(_ partition: Partition, _ service: DelayService) {
+        self.partition = partition
+        self.service = service
+        if !service.isStopped { service.partitions[partition.identity.group] = partition }
+        leadershipChanged()
+    }
+
+    /// Takes a committed note.
+    func take(_ note: DelayNote, headBytes: Int, _ row: EntryRow) {
+        change { $0.take(note, headBytes: headBytes, at: row.index, term: row.term, $1) }
+    }
+
+    /// Takes a committed batch.
+    func takeBatch(_ row: EntryRow, checksum: @autoclosure () -> UInt32?) {
+        guard held.awaitsBatch, let checksum = checksum() else { return }
+        change { $0.takeBatch(checksum: checksum, at: row.index, term: row.term, $1) }
+    }
+
+    /// Goes on from a saved state.
+    func restore(_ saved: HeldMessages) { change { held, _ in held = saved } }
+
+    private func change(_ body: (inout HeldMessages, (HeldMessages.Change) -> Void) -> Void) {
+        var changes: [HeldMessages.Change] = []
+        let isLed = leader != nil
+        body(&held) { if isLed { changes.append($0) } }
+        service.count(held.weight - counted)
+        counted = held.weight
+        if !changes.isEmpty { leader?.take(changes) }
+    }
+
+    /// Begins or ends the work of a leader.
+    func leadershipChanged() {
+        let leads = partition.isConfirmedLeader && !service.isStopped
+        let term = leads ? partition.leadership.term : nil
+        guard term != leader?.term else { return }
+        leader?.end()
+        leader = term.map { DelayLeader(partition, self, service, term: $0) }
+        leader?.begin()
+    }
+
+    /// Learns that the replica has stopped.
+    func stopped() {
+        leader?.end()
+        leader = nil
+        service.count(-counted)
+        service.partitions[partition.identity.group] = nil
+    }
+
+    /// Does the regular work; called ten times a second.
+    func tick(_ ticks: UInt64) {
+        leader?.tick(ticks)
+        guard ticks % 10 == 0 else { return }
+        let first = held.firstNeededEntry
+        // Files may have stayed only for messages that have gone or moved since.
+        if first != needed { partition.replica?.forgetRecords() }
+        needed = first
+    }
+}

@@ -1,0 +1,143 @@
+import ArgumentParser
+import KafkaClient
+import Model
+import ToolSupport
+
+struct Cancel: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cancel",
+        abstract: "Drops messages that wait, so that nobody gets them.",
+        usage: """
+            martlet delayed cancel <topic>/<n> <id> ... [<option> ...]
+            martlet delayed cancel <topic>[/<n>] --key <key> [<option> ...]
+            martlet delayed cancel <topic>[/<n>] --all [<option> ...]
+            """,
+        discussion: "`martlet delayed list` shows the ids. What is on its way already arrives."
+    )
+
+    @Argument(help: "The topic, or one of its partitions.", transform: TopicPlace.parse)
+    var topic: TopicPlace
+
+    @Argument(help: ArgumentHelp("The messages, by their ids in the partition.", valueName: "id"))
+    var ids: [Int64] = []
+
+    @Option(help: "Drop all messages with this key.")
+    var key: String?
+
+    @Flag(help: "Drop all messages that wait.")
+    var all = false
+
+    @Flag(help: "With --all: do it without asking.")
+    var yes = false
+
+    @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws {
+        guard [!ids.isEmpty, key != nil, all].count(where: \.self) == 1 else {
+            throw ValidationError("name either ids, a --key, or --all")
+        }
+        guard ids.isEmpty || topic.partition != nil else {
+            throw ValidationError("ids need their partition, as in \(topic.topic)/0")
+        }
+        // Lists hold only the first 256 bytes of a key.
+        guard key?.utf8.count ?? 0 < 256 else {
+            throw ValidationError("--key must be shorter than 256 bytes")
+        }
+    }
+
+    func perform() async throws {
+        guard !all || yes || Terminal.confirm("Drop all messages that wait in \(topic.topic)?")
+        else { throw ToolFailure(.refused, "nothing was cancelled", advice: "--yes does not ask") }
+        let count = try await cluster.withClient("martlet-delayed") { client in
+            var count = 0
+            for name in try await client.partitions(of: topic) {
+                count += try await ids.isEmpty ? cancelListed(name, client) : cancel(name, client)
+            }
+            return count
+        }
+        print("cancelled \(Words.count(count, "message"))")
+        guard count >= Set(ids).count else {
+            throw ToolFailure(.refused, "not all of these messages were still waiting")
+        }
+    }
+
+    private func cancel(_ name: PartitionName, _ client: ClusterClient) async throws -> Int {
+        var count = 0
+        for start in stride(from: 0, to: ids.count, by: ClusterClient.delayedCountMax) {
+            let some = ids[start...].prefix(ClusterClient.delayedCountMax)
+            count += try await client.cancelDelayed(Array(some), in: name)
+        }
+        return count
+    }
+
+    private func cancelListed(_ name: PartitionName, _ client: ClusterClient) async throws -> Int {
+        var (count, after) = (0, Int64(0))
+        while true {
+            let page = try await client.delayedMessages(of: name, after: after)
+            let wanted = page.messages.filter { all || $0.key == key.map { Array($0.utf8) } }
+            if !wanted.isEmpty {
+                count += try await client.cancelDelayed(wanted.map(\.id), in: name)
+            }
+            guard page.hasMore, let last = page.messages.last else { return count }
+            after = last.id
+        }
+    }
+}
+
+/// What `commit` and `rollback` are told.
+struct HalfOptions: ParsableArguments {
+    @Argument(help: "The topic, or one of its partitions.", transform: TopicPlace.parse)
+    var topic: TopicPlace
+
+    @Argument(help: "The name that the producer has given in martlet-prepare.")
+    var name: String
+
+    @OptionGroup var cluster: ClusterOptions
+
+    func decide(commits: Bool) async throws {
+        let (topic, name) = (topic, name)
+        let count = try await cluster.withClient("martlet-delayed") { client in
+            var count = 0
+            for partition in try await client.partitions(of: topic) {
+                count += try await client.decideHalfMessages(
+                    [name],
+                    commits: commits,
+                    in: partition
+                )
+            }
+            return count
+        }
+        guard count > 0 else {
+            throw ToolFailure(
+                .refused,
+                "no half message '\(name)' waits in \(topic.topic)",
+                advice: "It may be decided already: martlet delayed list \(topic.topic)"
+            )
+        }
+        print("\(commits ? "committed" : "rolled back") \(Words.count(count, "message"))")
+    }
+}
+
+struct Commit: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "commit",
+        abstract: "Lets consumers get the half messages of a name.",
+        usage: "martlet delayed commit <topic>[/<n>] <name> [<option> ...]"
+    )
+
+    @OptionGroup var half: HalfOptions
+
+    func perform() async throws { try await half.decide(commits: true) }
+}
+
+struct Rollback: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rollback",
+        abstract: "Drops the half messages of a name.",
+        usage: "martlet delayed rollback <topic>[/<n>] <name> [<option> ...]"
+    )
+
+    @OptionGroup var half: HalfOptions
+
+    func perform() async throws { try await half.decide(commits: false) }
+}
