@@ -242,13 +242,24 @@ let modules: [Target] = [
         ]
     ),
 
+    // Floor 6, too: the web page, which only brokerd has.
+    module(
+        "ConsolePage",
+        [
+            "ClusterView", "Console", "Cryptography", "KafkaClient", "KafkaProtocol", "Model",
+            "RecordBatch", "Security", nioCore,
+        ],
+        exclude: ["Page", "Screenshots"]
+    ),
+
     // Floor 7: each daemon, put together.
     module(
         "BrokerAssembly",
         [
             "BrokerServer", "Console", "Daemon", "DaemonAssembly", "Disk", "InterBroker",
             "InterBrokerProtocol", "Metadata", "Model", "RaftHost", "RaftLog", "RaftTransport",
-            "CheckBack", "Settings", "Systemd", "ActivityLog", nioCore, lifecycle,
+            "Settings", "Systemd", "ActivityLog", "ConsolePage", "KafkaClient", "Security", "TLS",
+            "CheckBack", nioCore, lifecycle,
         ]
     ),
     module(
@@ -427,6 +438,10 @@ let testTargets: [Target] = [
             "Model", "RaftLog", "Settings", "Systemd", "TLS", "Telemetry", nioCore, nioPosix,
             logging,
         ]
+    ),
+    tests(
+        "ConsolePage",
+        ["Console", "Cryptography", "KafkaClient", "Model", "RecordBatch", "Security", nioCore]
     ),
     tests("BrokerAssembly", ["BrokerServer", "Model", "Settings", nioCore]),
     tests("ControllerAssembly", ["Console", "Controller", "Model"]),

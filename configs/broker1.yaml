@@ -33,7 +33,7 @@ listeners:
   client: 127.0.0.1:9092
   # Brokers and controllers; loopback only without peer_tls (or insecure_peers). default: 127.0.0.1:9192
   peer: 127.0.0.1:9192
-  # /metrics and /health. default: 127.0.0.1:9644
+  # The web page, /metrics and /health. default: 127.0.0.1:9644
   http: 127.0.0.1:9644
 
 # What others are told to connect to; needed when a listener is 0.0.0.0 or [::].
@@ -80,8 +80,8 @@ tls:
   # default: none
   # revoked: /etc/martlet/tls/revoked
 
-# /metrics and /health are served with TLS. With mutual, only to those who show a certificate of
-# tls.client_ca: the metrics hold the names of topics and groups.
+# The web page, /metrics and /health are served with TLS. With mutual, only to those who show a
+# certificate of tls.client_ca: the metrics hold the names of topics and groups.
 # default: false | false, true, mutual
 http_tls: false
 
@@ -89,6 +89,27 @@ http_tls: false
 # refuses such an address; a daemon starts with it, and warns.
 # default: false
 insecure_http: false
+
+# The web page and its API at listeners.http; see martlet-console(7). It is a Kafka client of the
+# cluster: where clients log in, its visitors do, and they have the same rights.
+console:
+  # Whether it is there. default: true
+  enabled: true
+  # Visitors may write messages although authorization is off. Where it is on, the right to write to the
+  # topic decides. default: false
+  produce: false
+  # The listener for Kafka clients that it connects to: client, or one of client_listeners without
+  # tls: mutual. auto is the first one with sasl, or else the first one. default: auto
+  listener: auto
+  # The authorities that have signed the brokers' certificates, if that listener speaks TLS.
+  # default: tls.client_ca
+  # ca: /etc/pki/company-ca.crt
+  # From where other machines may visit it, in CIDR form; this machine always may. Its listener has to be
+  # open to other machines, too, and passwords need http_tls. default: [] | at most 1000 entries
+  networks: []
+  # The names under which browsers reach it, besides IP addresses, localhost and the advertised names.
+  # Requests for other names are refused. default: [] | at most 100 entries
+  hosts: []
 
 # How the name in a client's certificate becomes that of a user: Kafka's rules, such as
 # "RULE:^CN=([^,]+),OU=apps,.*$/$1/L", of which the first counts that fits; DEFAULT is the whole name.

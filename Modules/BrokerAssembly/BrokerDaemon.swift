@@ -1,6 +1,7 @@
 import ActivityLog
 import BrokerServer
 import Console
+import ConsolePage
 public import Daemon
 import DaemonAssembly
 import InterBroker
@@ -80,8 +81,10 @@ public final class BrokerDaemon: Sendable {
 
     // MARK: Health
 
-    /// The service that answers `/health` and `/metrics`.
-    public var console: DaemonService { common.console { self.healthReport } }
+    /// The service that answers `/health`, `/metrics` and the web page.
+    public var console: DaemonService {
+        common.console(routes: page { self.healthReport }) { self.healthReport }
+    }
 
     private var healthReport: HealthReport {
         let status = status.withLock { $0 }

@@ -10,6 +10,7 @@ import TLS
 ///   only hold connections open, or send requests byte by byte, cannot keep out others.
 final class ConsoleConnections: Sendable {
     private let open: Mutex<ConnectionPlaces>
+    private let unsentBytes = Mutex(0)
 
     init(countMax: Int) { open = Mutex(ConnectionPlaces(countMax: countMax)) }
 
@@ -22,4 +23,16 @@ final class ConsoleConnections: Sendable {
 
     /// Notes that a connection was answered: it is now the last one to lose its place.
     func answered(_ channel: any Channel) { open.withLock { $0.renew(channel) } }
+
+    /// Counts an answer that is about to be written; false if all would be more than `limit` bytes.
+    func holdUnsent(_ bytes: Int, limit: Int) -> Bool {
+        unsentBytes.withLock { held in
+            guard held + bytes <= limit else { return false }
+            held += bytes
+            return true
+        }
+    }
+
+    /// Notes that a socket has taken an answer, or is closed.
+    func releaseUnsent(_ bytes: Int) { unsentBytes.withLock { $0 -= bytes } }
 }

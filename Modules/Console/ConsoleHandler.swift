@@ -11,34 +11,37 @@ final class ConsoleHandler: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
 
-    private struct Answer {
-        var status: HTTPResponseStatus
-        var type = "text/plain; charset=utf-8"
-        var body: String
-    }
-
     private let metrics: MetricsRegistry
     private let limits: ConsoleServer.Limits
     private let connections: ConsoleConnections
     private let health: @Sendable () -> HealthReport
+    private let routes: (any ConsoleRoutes)?
     private var head: HTTPRequestHead?
-    private var bodyBytes = 0
+    private var body: [UInt8] = []
+    /// How many answers of `routes` the socket has not taken yet.
+    private var unsentCount = 0
     private var isClosing = false
     /// How many requests were answered since the socket was read last.
     private var answerCount = 0
     /// Thousands that come together would keep the event loop from everybody else.
     private static let answersPerReadMax = 4
+    /// About what the head of an answer takes in memory.
+    private static let headBytes = 2048
+    /// The paths that the listener answers by itself.
+    private static let ownPaths = ["/metrics", "/health"]
     private var deadline: Scheduled<Void>?
 
     init(
         metrics: MetricsRegistry,
         limits: ConsoleServer.Limits,
         connections: ConsoleConnections,
+        routes: (any ConsoleRoutes)?,
         health: @escaping @Sendable () -> HealthReport
     ) {
         self.metrics = metrics
         self.limits = limits
         self.connections = connections
+        self.routes = routes
         self.health = health
     }
 
@@ -59,26 +62,80 @@ final class ConsoleHandler: ChannelInboundHandler {
         switch unwrapInboundIn(data) {
         case .head(let head):
             self.head = head
-            bodyBytes = 0
             let length = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
-            if length > limits.bodyBytesMax { refuseBody(context) }
+            if length > bodyBytesMax { refuseBody(context) }
         case .body(let part):
-            bodyBytes += part.readableBytes
-            if bodyBytes > limits.bodyBytesMax { refuseBody(context) }
+            guard body.count + part.readableBytes <= bodyBytesMax else {
+                return refuseBody(context)
+            }
+            body += part.readableBytesView
         case .end:
             guard let head else { return }
-            self.head = nil
+            let body = body
+            (self.head, self.body) = (nil, [])
             guard answerCount < Self.answersPerReadMax else {
-                return refuse(
-                    context,
-                    Answer(status: .tooManyRequests, body: "too many requests at once\n")
-                )
+                let text = "too many requests at once\n"
+                return refuse(context, ConsoleResponse(status: 429, text: text))
             }
             answerCount += 1
             connections.answered(context.channel)
-            write(answer(head), to: head, context)
-            setDeadline(context)
+            // A client that reads nothing does not get more time by asking again.
+            if unsentCount == 0 { setDeadline(context) }
+            if let routes, !Self.ownPaths.contains(head.path) {
+                ask(routes, head, body, context)
+            } else {
+                write(answer(head), to: head, context)
+            }
         }
+    }
+
+    private var bodyBytesMax: Int {
+        let isRouted = routes != nil && head.map { !Self.ownPaths.contains($0.path) } == true
+        return isRouted ? limits.routedBodyBytesMax : limits.bodyBytesMax
+    }
+
+    /// Hands a request over; NIO holds the next one back until this one is answered.
+    private func ask(
+        _ routes: any ConsoleRoutes,
+        _ head: HTTPRequestHead,
+        _ body: [UInt8],
+        _ context: ChannelHandlerContext
+    ) {
+        let request = ConsoleRequest(
+            method: head.method.rawValue,
+            target: head.uri,
+            headers: Dictionary(head.headers.map { ($0.name.lowercased(), $0.value) }) {
+                "\($0),\($1)"
+            },
+            body: body,
+            peer: context.channel.remoteAddress
+        )
+        let loop = context.eventLoop
+        let bound = NIOLoopBound((self, context), eventLoop: loop)
+        routes.answer(request) { response in
+            loop.execute { bound.value.0.send(response, to: head, bound.value.1) }
+        }
+    }
+
+    /// Writes an answer of `routes`, unless too much waits for slow readers already.
+    private func send(
+        _ response: ConsoleResponse,
+        to head: HTTPRequestHead,
+        _ context: ChannelHandlerContext
+    ) {
+        guard !isClosing, context.channel.isActive else { return }
+        let bytes = response.body.readableBytes + Self.headBytes
+        guard connections.holdUnsent(bytes, limit: limits.unsentBytesMax) else {
+            let text = "too many answers wait for their readers\n"
+            return refuse(context, ConsoleResponse(status: 503, text: text))
+        }
+        unsentCount += 1
+        let sent = context.eventLoop.makePromise(of: Void.self)
+        sent.futureResult.assumeIsolated().whenComplete { [self] _ in
+            unsentCount -= 1
+            connections.releaseUnsent(bytes)
+        }
+        write(response, to: head, context, sent: sent)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { answerCount = 0 }
@@ -91,76 +148,79 @@ final class ConsoleHandler: ChannelInboundHandler {
         }
         switch error as? HTTPParserError {
         case .headerOverflow:
-            refuse(
-                context,
-                Answer(status: .requestHeaderFieldsTooLarge, body: "headers too large\n")
-            )
+            refuse(context, ConsoleResponse(status: 431, text: "headers too large\n"))
         case nil: context.close(promise: nil)
-        default: refuse(context, Answer(status: .badRequest, body: "not HTTP\n"))
+        default: refuse(context, ConsoleResponse(status: 400, text: "not HTTP\n"))
         }
     }
 
     private func refuseBody(_ context: ChannelHandlerContext) {
-        refuse(context, Answer(status: .payloadTooLarge, body: "the body is too large\n"))
+        refuse(context, ConsoleResponse(status: 413, text: "the body is too large\n"))
     }
 
     /// Answers and closes: what follows in the stream is not read.
-    private func refuse(_ context: ChannelHandlerContext, _ answer: Answer) {
+    private func refuse(_ context: ChannelHandlerContext, _ answer: ConsoleResponse) {
         isClosing = true
         write(answer, to: nil, context)
     }
 
-    private func answer(_ head: HTTPRequestHead) -> Answer {
-        let path = head.uri.prefix { $0 != "?" }
-        guard ["/", "/metrics", "/health"].contains(path) else {
-            return Answer(status: .notFound, body: "there are /metrics and /health\n")
+    private func answer(_ head: HTTPRequestHead) -> ConsoleResponse {
+        guard head.path == "/" || Self.ownPaths.contains(head.path) else {
+            return ConsoleResponse(status: 404, text: "there are /metrics and /health\n")
         }
         guard head.method == .GET || head.method == .HEAD else {
-            return Answer(status: .methodNotAllowed, body: "only GET\n")
+            return ConsoleResponse(status: 405, text: "only GET\n")
         }
-        switch path {
+        switch head.path {
         case "/metrics":
             let type = "text/plain; version=0.0.4; charset=utf-8"
-            return Answer(status: .ok, type: type, body: metrics.prometheusText())
+            return ConsoleResponse(type: type, text: metrics.prometheusText())
         case "/health":
             let report = health()
-            let status: HTTPResponseStatus = report.isHealthy ? .ok : .serviceUnavailable
-            return Answer(status: status, type: "application/json", body: report.json)
+            let status = report.isHealthy ? 200 : 503
+            return ConsoleResponse(status: status, type: "application/json", text: report.json)
         default:
-            return Answer(status: .ok, body: "martlet\n/metrics\n/health\n")
+            return ConsoleResponse(text: "martlet\n/metrics\n/health\n")
         }
     }
 
     /// Writes an answer; without a request head the connection closes after it.
     private func write(
-        _ answer: Answer,
+        _ answer: ConsoleResponse,
         to head: HTTPRequestHead?,
-        _ context: ChannelHandlerContext
+        _ context: ChannelHandlerContext,
+        sent: EventLoopPromise<Void>? = nil
     ) {
-        let known = ["/metrics", "/health"]
-        let path = head.map { String($0.uri.prefix { $0 != "?" }) } ?? ""
+        let path = head?.path ?? ""
         metrics.counter(
             .httpRequests,
-            ["path": known.contains(path) ? path : "other", "status": "\(answer.status.code)"]
+            ["path": Self.ownPaths.contains(path) ? path : "other", "status": "\(answer.status)"]
         ).add()
         let keepsAlive = head?.isKeepAlive ?? false
-        var headers = HTTPHeaders([
-            ("content-type", answer.type), ("content-length", "\(answer.body.utf8.count)"),
-            ("cache-control", "no-store"),
-        ])
-        if !keepsAlive { headers.add(name: "connection", value: "close") }
-        let version = head?.version ?? .http1_1
-        let response = HTTPResponseHead(version: version, status: answer.status, headers: headers)
+        var headers = HTTPHeaders(answer.headers.sorted { $0.key < $1.key }.map { ($0, $1) })
+        headers.add(name: "content-length", value: "\(answer.body.readableBytes)")
+        if !keepsAlive {
+            headers.add(name: "connection", value: "close")
+            isClosing = true
+        }
+        let response = HTTPResponseHead(
+            version: head?.version ?? .http1_1,
+            status: HTTPResponseStatus(statusCode: answer.status),
+            headers: headers
+        )
         context.write(wrapOutboundOut(.head(response)), promise: nil)
         if head?.method != .HEAD {
-            let body = context.channel.allocator.buffer(string: answer.body)
-            context.write(wrapOutboundOut(.body(.byteBuffer(body))), promise: nil)
+            context.write(wrapOutboundOut(.body(.byteBuffer(answer.body))), promise: nil)
         }
         let end = context.writeAndFlush(wrapOutboundOut(.end(nil)))
+        end.cascade(to: sent)
         if !keepsAlive {
-            isClosing = true
             let channel = context.channel
             end.whenComplete { _ in channel.close(promise: nil) }
         }
     }
+}
+
+extension HTTPRequestHead {
+    fileprivate var path: String { String(uri.prefix { $0 != "?" }) }
 }

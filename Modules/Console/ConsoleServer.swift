@@ -8,15 +8,19 @@ public import Telemetry
 
 /// The HTTP listener: `GET /metrics` (Prometheus text) and `GET /health` (JSON, 200 or 503).
 ///
-/// Nothing that it answers changes anything, but the metrics name topics and groups. So it belongs
-/// on loopback or a management network, unless it asks for certificates.
+/// The metrics name topics and groups. So it belongs on loopback or a management network, unless it
+/// asks for certificates. All other paths belong to its ``ConsoleRoutes``, if it has any.
 ///
 /// - Thread: any. Requests are answered on the loops of `group`.
 public final class ConsoleServer: Sendable {
     /// Bounds of one connection and of all of them.
     public struct Limits: Sendable {
-        /// The largest request body, in bytes; no request needs one.
+        /// The largest request body, in bytes; metrics and health need none.
         public var bodyBytesMax = 4 * 1024
+        /// The largest body of a request for the routes, in bytes.
+        public var routedBodyBytesMax = 256 * 1024
+        /// The bytes of all answers of the routes that wait for their readers.
+        public var unsentBytesMax = 48 << 20
         /// The largest sum of header names and values, in bytes.
         public var headerBytesMax = 16 * 1024
         /// Connections open at once; a further one takes the place of the one that was answered
@@ -33,6 +37,7 @@ public final class ConsoleServer: Sendable {
     private let metrics: MetricsRegistry
     private let limits: Limits
     private let health: @Sendable () -> HealthReport
+    private let routes: (any ConsoleRoutes)?
     private let listener = Mutex<(any Channel)?>(nil)
     private let connections: GaugeMetric
 
@@ -42,16 +47,19 @@ public final class ConsoleServer: Sendable {
     ///   - group: The loops that answer.
     ///   - metrics: What `/metrics` shows.
     ///   - limits: Bounds against clients that send too much or too slowly.
+    ///   - routes: What answers all other paths.
     ///   - health: Called for each `/health` on the loop that answers; must not block.
     public init(
         group: any EventLoopGroup,
         metrics: MetricsRegistry = .process,
         limits: Limits = Limits(),
+        routes: (any ConsoleRoutes)? = nil,
         health: @escaping @Sendable () -> HealthReport
     ) {
         self.group = group
         self.metrics = metrics
         self.limits = limits
+        self.routes = routes
         self.health = health
         connections = metrics.gauge(.connections, ["listener": "http"])
     }
@@ -92,7 +100,7 @@ public final class ConsoleServer: Sendable {
     }
 
     private func bootstrap(_ tls: TLSIdentity?, _ clients: ClientCertificates) -> ServerBootstrap {
-        let (metrics, limits, health) = (metrics, limits, health)
+        let (metrics, limits, routes, health) = (metrics, limits, routes, health)
         let gauge = connections
         let open = ConsoleConnections(countMax: limits.connectionsMax)
         // The event loops are those of Raft.
@@ -126,6 +134,7 @@ public final class ConsoleServer: Sendable {
                             metrics: metrics,
                             limits: limits,
                             connections: open,
+                            routes: routes,
                             health: health
                         )
                     )

@@ -34,6 +34,10 @@ extension DaemonSettings {
     func validate() throws(DaemonFailure) {
         _ = try PeerAccess(peers)
         _ = try readPrincipalRules()
+        let networks = (self as? BrokerSettings)?.console.networks ?? []
+        do throws(SecurityError) { _ = try IPAllowList(texts: networks) } catch {
+            throw DaemonFailure(status: .config, reason: "console.networks: \(error)")
+        }
         // Only the unit itself has its credentials.
         let hasCredentials = ServiceManager.credentialsDirectory != nil
         if let broker = self as? BrokerSettings,

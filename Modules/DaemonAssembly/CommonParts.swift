@@ -147,9 +147,14 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
 
     /// Serves metrics and health.
     ///
-    /// - Parameter health: Called for each question on an event loop; must not block.
-    public func console(_ health: @escaping @Sendable () -> HealthReport) -> DaemonService {
-        let console = ConsoleServer(group: group) { [certificates] in
+    /// - Parameters:
+    ///   - routes: What answers all other paths.
+    ///   - health: Called for each question on an event loop; must not block.
+    public func console(
+        routes: (any ConsoleRoutes)? = nil,
+        _ health: @escaping @Sendable () -> HealthReport
+    ) -> DaemonService {
+        let console = ConsoleServer(group: group, routes: routes) { [certificates] in
             var report = health()
             if let days = certificates.daysLeft {
                 report.fields.append(("certificate_days_left", .number(days)))

@@ -92,7 +92,20 @@ public struct FetchedBatch: Sendable {
     ///
     /// - Throws: ``KafkaClientError/badRecords(_:)`` when checksum, codec or records are damaged.
     public func records() throws(KafkaClientError) -> [FetchedRecord] {
-        guard hasRecords else { return [] }
+        var records: [FetchedRecord] = []
+        try forEachRecord(bytesMax: Self.recordsBytesMax) { records.append($0) }
+        return records
+    }
+
+    /// Gives the records that were asked for to `body`, one at a time.
+    ///
+    /// - Parameter bytesMax: the most that they may take when decompressed.
+    /// - Throws: as ``records()`` does.
+    public func forEachRecord(
+        bytesMax: Int,
+        _ body: (FetchedRecord) -> Void
+    ) throws(KafkaClientError) {
+        guard hasRecords else { return }
         guard let codec = CompressionCodec(rawValue: header.attributes.codec) else {
             throw bad("codec \(header.attributes.codec) is unknown")
         }
@@ -100,17 +113,16 @@ public struct FetchedBatch: Sendable {
         let packed = bytes.withUnsafeReadableBytes { Array($0[RecordBatchHeader.size...]) }
         let plain: [UInt8]
         do {
-            plain = try codec.decompress(packed, limit: Self.recordsBytesMax)
+            plain = try codec.decompress(packed, limit: bytesMax)
         } catch {
             throw bad("\(error)")
         }
         var iterator = RecordIterator(plain, count: header.recordCount)
-        var records: [FetchedRecord] = []
         while let record = iterator.next() {
             let offset = header.baseOffset.rawValue &+ Int64(record.offsetDelta)
             guard offset >= start else { continue }
             let isBrokersTime = header.attributes.contains(.logAppendTime)
-            records.append(
+            body(
                 FetchedRecord(
                     offset: offset,
                     timestamp: isBrokersTime
@@ -122,7 +134,6 @@ public struct FetchedBatch: Sendable {
             )
         }
         guard !iterator.isDamaged else { throw bad("its records end early") }
-        return records
     }
 
     /// What is wrong with the records of a whole batch, whose checksum is known to be right; nil if

@@ -8,7 +8,7 @@ public struct BrokerSettings: Equatable, Sendable {
         public var client: Address?
         /// Other brokers and the controllers; default 127.0.0.1:9192.
         public var peer: Address
-        /// `/metrics` and `/health`; default 127.0.0.1:9644.
+        /// The console, `/metrics` and `/health`; default 127.0.0.1:9644.
         public var http: Address
     }
 
@@ -46,6 +46,8 @@ public struct BrokerSettings: Equatable, Sendable {
     public var tls: TLSSettings
     /// Who may read metrics and health.
     public var http: HTTPSettings
+    /// `console`: the web page and its API.
+    public var console: ConsoleSettings
     /// Peers and controllers.
     public var peers: PeerSettings
     /// `auto_create_topics`: a topic is made when a client first names it; default true.
@@ -145,6 +147,7 @@ public struct BrokerSettings: Equatable, Sendable {
         tls = reader.tlsSettings()
         http = reader.httpSettings()
         clientListeners = reader.clientListeners()
+        console = reader.consoleSettings()
         insecureClients = reader.flag("insecure_clients", default: false)
         principalRules = reader.list("principal_rules", countMax: 100).map(\.text)
         advertised = Advertised(
@@ -193,6 +196,7 @@ public struct BrokerSettings: Equatable, Sendable {
         logLevel = reader.choice("log_level", default: .info)
         guard let id else { return nil }
         brokerID = id
+        reader.checkConsole(of: self)
     }
 }
 

@@ -61,12 +61,14 @@ private final class Client {
     private func serve(
         _ limits: ConsoleServer.Limits = .init(),
         isHealthy: Bool = true,
+        routes: (any ConsoleRoutes)? = nil,
         _ body: (Int) throws -> Void
     ) async throws {
         let server = ConsoleServer(
             group: MultiThreadedEventLoopGroup.singleton,
             metrics: metrics,
-            limits: limits
+            limits: limits,
+            routes: routes
         ) {
             HealthReport(
                 isHealthy: isHealthy,
@@ -89,6 +91,44 @@ private final class Client {
 
     private func get(_ path: String, _ method: String = "GET") -> String {
         "\(method) \(path) HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
+    }
+
+    /// Answers from another thread with the request's target and body, or with 20 MiB.
+    private struct Echo: ConsoleRoutes {
+        func answer(_ request: ConsoleRequest, done: @escaping @Sendable (ConsoleResponse) -> Void)
+        {
+            let large = request.target == "/large" ? 20 << 20 : 0
+            var body = ByteBuffer(string: "\(request.target) \(request.body.count);")
+            body.writeRepeatingByte(0, count: large)
+            MultiThreadedEventLoopGroup.singleton.next().execute { [body] in
+                done(ConsoleResponse(body: body))
+            }
+        }
+    }
+
+    @Test func `other paths go to the routes, whose answers keep their order`() async throws {
+        try await serve(routes: Echo()) { port in
+            let post = "POST /a?b HTTP/1.1\r\nhost: x\r\ncontent-length: 5000\r\n\r\n"
+            let answers = ask(port, post + String(repeating: "x", count: 5_000) + get("/health"))
+            #expect(answers.contains("/a?b 5000;HTTP/1.1 200 OK"))
+            #expect(answers.contains("\"healthy\":true"))
+            let long = post.replacing("5000", with: "300000")
+            #expect(ask(port, long).hasPrefix("HTTP/1.1 413 "))
+        }
+    }
+
+    @Test func `answers that nobody reads hold a bounded amount of memory`() async throws {
+        var limits = ConsoleServer.Limits()
+        limits.unsentBytesMax = 30 << 20
+        try await serve(limits, routes: Echo()) { port in
+            let slow = try Client(port)
+            slow.send(get("/large"))
+            #expect(slow.some().hasPrefix("HTTP/1.1 200 "))
+            #expect(ask(port, get("/large")).prefix(13) == "HTTP/1.1 503 ")
+            #expect(ask(port, get("/small")).hasSuffix("/small 0;"))
+            _ = slow.rest()
+            #expect(ask(port, get("/large")).prefix(13) == "HTTP/1.1 200 ")
+        }
     }
 
     @Test func `metrics are Prometheus text`() async throws {

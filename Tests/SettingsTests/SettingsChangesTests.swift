@@ -46,6 +46,9 @@ import Testing
         "tls.certificate": "other.crt", "tls.key": "credential:other.key",
         "tls.client_ca": "other-ca.crt", "tls.revoked": "other", "http_tls": "true",
         "insecure_http": "true", "insecure_clients": "true",
+        "console.enabled": "false", "console.produce": "true", "console.listener": "client",
+        "console.ca": "other-ca.crt", "console.networks": #"["127.0.0.0/8"]"#,
+        "console.hosts": "[console.example]",
         "principal_rules": "[DEFAULT]", "authorization": "true",
         "super_users": #"["User:admin"]"#,
     ]
@@ -68,7 +71,7 @@ import Testing
             // A key that is commented out is a key too.
             let isKey =
                 line.hasPrefix("# rack:") || line.hasPrefix("# data_directories:")
-                || line.hasPrefix("  # revoked:")
+                || line.hasPrefix("  # revoked:") || line.hasPrefix("  # ca:")
             let bare = isKey ? String(line.dropFirst(2)) : line
             let text = isIndented ? String(bare.dropFirst(2)) : bare
             guard let colon = text.firstIndex(of: ":"), !text.hasPrefix("#") else { continue }

@@ -17,7 +17,7 @@ import Testing
         "RaftHost": 4, "RaftTransport": 4, "ClusterView": 4,
         "Activator": 5,
         "Controller": 5, "BrokerServer": 5, "Console": 5,
-        "DaemonAssembly": 6,
+        "DaemonAssembly": 6, "ConsolePage": 6,
         "BrokerAssembly": 7, "ControllerAssembly": 7,
     ]
 

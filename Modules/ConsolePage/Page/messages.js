@@ -1,0 +1,186 @@
+// The messages of a topic: leaf through them, search them, follow new ones, write one.
+
+import { askSession, get, request, session } from "./api.js";
+import { h } from "./dom.js";
+import { save } from "./message.js";
+import { topicHeading } from "./topics.js";
+import { empty, View } from "./view.js";
+import { count, number, sentence } from "./words.js";
+
+const ROWS_MAX = 500;
+const STARTS = {
+  newest: "Newest first", oldest: "Oldest first", offset: "From offset", time: "From time",
+};
+
+const field = (label, input) => h("label.field", h("span", label), input);
+const partitionField = (placeholder, value) =>
+  field("Partition", h("input", { type: "number", name: "partition", min: 0, placeholder, value }));
+
+export class MessagesView extends View {
+  interval = 2000;
+  #isLive = true;
+  #start;
+  #notice;
+
+  get #isNewest() { return (this.parameters.start ?? "newest") === "newest"; }
+
+  #ask(more) {
+    const { topic, partition, search } = this.parameters;
+    return get("messages",
+      { topic, partition, search, order: this.#isNewest ? "newest" : "oldest", ...more });
+  }
+
+  /** The first page; after that, what has come since. */
+  async load() {
+    const { start, at } = this.parameters;
+    const old = this.data;
+    // Where a partition had no leader, nobody knows from where on its messages are new.
+    const isPartial = old?.partitions_silent > 0 && this.#isLive && !this.parameters.search;
+    if (!old || old.isOutdated || isPartial) {
+      const from = { offset: { offset: at ?? 0 }, time: { time: Date.parse(at) || 0 } }[start];
+      return this.#ask(from);
+    }
+    if (!this.#isNewest || !this.#isLive) return old;
+    const fresh = await this.#ask({ after: old.ends });
+    // A leader has just gone: the same is asked again.
+    if (fresh.next && fresh.gaps.length && !fresh.records_read) return { ...old, gaps: fresh.gaps };
+    // More has come than a page holds: the list begins anew, so that it has no holes.
+    if (fresh.next && !this.parameters.search) return fresh;
+    const messages = [...fresh.messages, ...old.messages];
+    return {
+      ...old, messages: messages.slice(0, ROWS_MAX), ends: fresh.ends, gaps: fresh.gaps,
+      next: messages.length > ROWS_MAX ? null : old.next,
+      records_read: old.records_read + fresh.records_read,
+      skipped: (old.skipped ?? 0) + fresh.offsets_left,
+    };
+  }
+
+  async #more() {
+    this.#isLive = false;
+    // An answer that is on its way would not have what is added here.
+    await this.refresh();
+    const old = this.data;
+    try {
+      const page = await this.#ask({ cursor: old.next });
+      if (this.data !== old || old.isOutdated) return;
+      this.data = {
+        ...page, ends: old.ends, partitions_read: old.partitions_read,
+        records_read: old.records_read + page.records_read,
+        messages: [...old.messages, ...page.messages].slice(-ROWS_MAX),
+      };
+    } catch (error) {
+      this.error = error;
+    }
+    this.draw();
+  }
+
+  #follow(isLive) {
+    this.#isLive = isLive;
+    this.draw();
+  }
+
+  #searchForm() {
+    const { start = "newest", at, partition, search } = this.parameters;
+    const chosen = this.#start ?? start;
+    const onsubmit = (event) => {
+      event.preventDefault();
+      const given = new FormData(event.target);
+      if (this.data) this.data.isOutdated = true;
+      this.change(Object.fromEntries(
+        ["start", "at", "partition", "search"].map((name) => [name, given.get(name) || null])));
+    };
+    const onchange = ({ target }) => {
+      this.#start = target.value;
+      this.draw();
+      if (["newest", "oldest"].includes(target.value)) target.form.requestSubmit();
+    };
+    const place = { name: "at", required: true, value: chosen === start && at };
+    return h("form.controls.search", { onsubmit, role: "search" },
+      field("Search in keys, values and headers",
+        h("input", { type: "search", name: "search", value: search, maxlength: 200 })),
+      partitionField("all", partition),
+      field("Start", h("select", { name: "start", onchange }, Object.entries(STARTS).map(
+        ([value, text]) => h("option", { value, selected: value === start }, text)))),
+      chosen === "offset"
+        && field("Offset", h("input", { ...place, key: 1, type: "number", min: 0 })),
+      chosen === "time"
+        && field("Time", h("input", { ...place, key: 2, type: "datetime-local", step: 1 })),
+      h("button", "Show"));
+  }
+
+  async #write(form) {
+    const given = Object.fromEntries(new FormData(form));
+    const headers = given.headers.split("\n").filter((line) => line.trim()).map((line) => {
+      const [name, ...value] = line.split("=");
+      return { name, value: value.length ? value.join("=") : null };
+    });
+    form.querySelector("button").disabled = true;
+    try {
+      await askSession();
+      const { partition, offset } = await (await request("POST", "messages", {}, {
+        topic: this.parameters.topic, key: given.key || null, value: given.value, headers,
+        partition: given.partition ? Number(given.partition) : null,
+      })).json();
+      this.#notice = ["good", `Written to partition ${partition} at offset ${offset}.`];
+    } catch (error) {
+      this.#notice = ["bad", `${sentence(error.message)}.`];
+    }
+    form.querySelector("button").disabled = false;
+    this.#isLive = true;
+    this.refresh();
+  }
+
+  #writeForm() {
+    const onsubmit = (event) => {
+      event.preventDefault();
+      this.#write(event.target);
+    };
+    return h("details.card.write", h("summary.strong", "Write a message"),
+      session.writers === "nobody"
+        ? h("p", "This page only reads. Set ", h("code", "console.produce: true"),
+          " in the broker's settings, or run ",
+          h("code", `echo hello | martlet produce ${this.parameters.topic}`))
+        : h("form", { onsubmit },
+          field("Value", h("textarea", { name: "value", rows: 3 })),
+          h("div.controls", field("Key", h("input", { name: "key", placeholder: "none" })),
+            field("Headers, NAME=VALUE on each line", h("textarea", { name: "headers", rows: 1 })),
+            partitionField("any"),
+            h("button.primary", "Write")),
+          h("div", { role: "status" },
+            this.#notice && h("p.banner", { class: this.#notice[0] }, this.#notice[1]))));
+  }
+
+  renderWithout() { return [topicHeading(this.parameters.topic, "messages"), this.#searchForm()]; }
+
+  render({ messages, next, gaps, skipped, records_read: read, partitions_read: partitions }) {
+    const { topic, search } = this.parameters;
+    const download = () => save(
+      new Blob(messages.map((message) => `${JSON.stringify(message)}\n`)), `${topic}.jsonl`);
+    const account = [
+      count(messages.length, "message"), search && `found among ${number(read)}`,
+      partitions >= 100 && "in 100 partitions, the most at a time",
+      skipped > 0 && `(${number(skipped)} came too fast to be searched)`,
+    ].filter(Boolean).join(" ");
+    // Who reads a message does not want it to move away.
+    const onclick = ({ target }) => { if (target.closest("summary")) this.#follow(false); };
+    return [
+      topicHeading(topic, "messages"), this.#searchForm(), this.#writeForm(),
+      gaps.map((gap) => h("p.banner.warn", gap)),
+      h("section.card",
+        h("div.heading", h("h2", account), h("div.controls",
+          this.#isNewest && h("button.live", {
+            "aria-pressed": String(this.#isLive), onclick: () => this.#follow(!this.#isLive),
+          }, h("i.dot"), "Live"),
+          messages.length > 0 && h("button", { onclick: download }, "Download the list"))),
+        messages.length === 0 ? empty(search ? "Nothing found so far" : "No messages here yet")
+          : h("div.columns", { "aria-hidden": "true" },
+            ["Time", "Partition · offset", "Key", "Value"].map((name) => h("span", name))),
+        h("div.messages", { key: "list", onclick }, messages.map((message) => h("message-row", {
+          key: `${message.partition} ${message.offset}`, model: { ...message, topic },
+        }))),
+        next && h("div.pager", h("button", { onclick: () => this.#more() },
+          search ? "Search further" : this.#isNewest ? "Older messages" : "Newer messages"))),
+    ];
+  }
+}
+customElements.define("messages-view", MessagesView);

@@ -1,0 +1,198 @@
+import ClusterView
+import Cryptography
+import KafkaClient
+import Model
+import NIOCore
+import Security
+
+/// The connections of one user to the cluster.
+struct ClusterLink: Sendable {
+    let client: ClusterClient
+    let viewer: ClusterViewer
+}
+
+/// Who is logged in, and their connections to the cluster.
+///
+/// - Invariant: a timer runs only while there are sessions.
+actor Sessions {
+    /// Who a visitor is.
+    struct Visitor: Sendable {
+        /// Names the session.
+        fileprivate let key: [UInt8]
+        fileprivate let login: ClientLogin?
+
+        /// Nil if only the brokers know, since a token says it.
+        var principal: Principal? {
+            switch login {
+            case nil: .anonymous
+            case .password(let user, _, _): Principal(user)
+            case .token: nil
+            }
+        }
+    }
+
+    private struct Session {
+        let visitor: Visitor
+        let start = ContinuousClock.now
+        var lastUse = ContinuousClock.now
+        var link: ClusterLink?
+    }
+
+    /// The most sessions; a further one takes the place of one of the user who has the most.
+    static let countMax = 32
+    /// After so long without a request, a session's connections are closed.
+    private static let linkTime = Duration.seconds(30)
+    /// After so long without a request, the session ends and its password is forgotten.
+    private static let idleTime = Duration.seconds(30 * 60)
+    private static let lifetime = Duration.seconds(12 * 3_600)
+
+    private let options: PageOptions
+    /// By the digests of their tokens, so that the time of a search tells nothing of a token.
+    private var sessions: [[UInt8]: Session] = [:]
+    private var attempts = LoginAttempts()
+    private var isSweeping = false
+
+    init(_ options: PageOptions) { self.options = options }
+
+    /// A text that nobody can guess.
+    static func makeToken() -> String { Base64.url.encode([UInt8](randomCount: 32)) }
+
+    private static func key(_ token: String) -> [UInt8] {
+        DigestAlgorithm.sha256.digest(of: Array(token.utf8))
+    }
+
+    private var listener: PageOptions.Listener {
+        get throws(PageFailure) {
+            guard let listener = options.listener else {
+                throw PageFailure(
+                    503,
+                    "all listeners of this broker want a client's certificate, which the console "
+                        + "cannot show for you: add one with sasl to client_listeners"
+                )
+            }
+            return listener
+        }
+    }
+
+    /// Who shows a token; where nobody logs in, all visitors are one.
+    func visitor(_ token: String?) throws(PageFailure) -> Visitor {
+        guard try !listener.mechanisms.isEmpty else { return Visitor(key: [], login: nil) }
+        guard let token, let session = sessions[Self.key(token)] else {
+            throw PageFailure(401, "log in first")
+        }
+        return session.visitor
+    }
+
+    /// A visitor's connections.
+    func link(of visitor: Visitor) throws -> ClusterLink {
+        if visitor.login == nil, sessions[visitor.key] == nil { add(Session(visitor: visitor)) }
+        guard var session = sessions[visitor.key] else { throw PageFailure(401, "log in first") }
+        let link = try session.link ?? makeLink(visitor.login)
+        (session.link, session.lastUse) = (link, .now)
+        sessions[visitor.key] = session
+        return link
+    }
+
+    private func makeLink(_ login: ClientLogin?) throws -> ClusterLink {
+        let listener = try listener
+        var client = ClusterViewer.options()
+        client.clientID = "martlet-console"
+        client.tls = try listener.tls()
+        client.login = login
+        client.answerBytesMax = 40 << 20
+        let made = ClusterClient(bootstrap: [listener.address], options: client)
+        return ClusterLink(client: made, viewer: ClusterViewer(made))
+    }
+
+    // MARK: Logins
+
+    /// What a visitor types in.
+    struct Credentials: Decodable {
+        var user: String?
+        var password: String?
+        var token: String?
+    }
+
+    /// Lets a broker check who a visitor is; returns the token of a new session.
+    func logIn(_ credentials: Credentials, from address: IPAddressBits) async throws -> String {
+        let logins = try logins(credentials)
+        guard attempts.begin(from: address, at: .now) else {
+            throw PageFailure(429, "too many logins have failed: wait for a minute")
+        }
+        for (login, _) in logins {
+            let link = try makeLink(login)
+            do {
+                _ = try await link.client.describe(topics: [])
+            } catch {
+                await link.client.close()
+                if case .login = error { continue }
+                attempts.forgive(address)
+                throw error
+            }
+            attempts.forgive(address)
+            let token = Self.makeToken()
+            add(Session(visitor: Visitor(key: Self.key(token), login: login), link: link))
+            return token
+        }
+        options.loginRefused(credentials.user, logins[0].1, address.description)
+        let isToken = credentials.token != nil
+        throw PageFailure(401, isToken ? "the token is refused" : "the name or password is wrong")
+    }
+
+    /// The ways to try, at least one: a user may have a password for only one kind of SCRAM.
+    private func logins(_ given: Credentials) throws(PageFailure) -> [(ClientLogin, SaslMechanism)]
+    {
+        let offered = try listener.mechanisms
+        if let token = given.token, given.user == nil, offered.contains(.oauthBearer) {
+            guard token.utf8.count <= 16 << 10 else { throw PageFailure(400, "too long a token") }
+            return [(.token { token }, .oauthBearer)]
+        }
+        let scram = [SaslMechanism.scramSHA512, .scramSHA256].filter(offered.contains)
+        let usable = scram.isEmpty ? offered.filter { $0 == .plain } : scram
+        guard let user = given.user, let password = given.password, !usable.isEmpty else {
+            throw PageFailure(400, "nobody logs in at this broker in that way")
+        }
+        guard (1...255).contains(user.utf8.count), password.utf8.count <= 1_024,
+            user.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F })
+        else { throw PageFailure(400, "no user has such a name or such a password") }
+        return usable.map { (.password(user: user, password: password, mechanism: $0), $0) }
+    }
+
+    /// Ends a session.
+    func end(_ visitor: Visitor) { close(sessions.removeValue(forKey: visitor.key)?.link) }
+
+    // MARK: Limits
+
+    private func add(_ session: Session) {
+        if sessions.count >= Self.countMax {
+            let byUser = Dictionary(grouping: sessions.values, by: \.visitor.principal).values
+            let most = byUser.max { $0.count < $1.count }
+            if let oldest = most?.min(by: { $0.lastUse < $1.lastUse }) { end(oldest.visitor) }
+        }
+        sessions[session.visitor.key] = session
+        guard !isSweeping else { return }
+        isSweeping = true
+        Task {
+            repeat { try? await Task.sleep(for: Self.linkTime) } while sweep(at: .now)
+        }
+    }
+
+    /// Closes what was not used for a while; returns whether any session is left.
+    func sweep(at now: ContinuousClock.Instant) -> Bool {
+        for (key, session) in sessions {
+            let isUnused = now > session.lastUse + Self.linkTime
+            let isOver = now > min(session.lastUse + Self.idleTime, session.start + Self.lifetime)
+            if isOver || (isUnused && session.visitor.login == nil) {
+                end(session.visitor)
+            } else if isUnused {
+                close(sessions[key]?.link.take())
+            }
+        }
+        isSweeping = !sessions.isEmpty
+        return isSweeping
+    }
+
+    private func close(_ link: ClusterLink?) {
+        if let link { Task { await link.client.close() } }
+    }
+}

@@ -1,0 +1,144 @@
+import Console
+import Model
+import NIOCore
+import Security
+import Testing
+
+@testable import ConsolePage
+
+/// Who is let in; nothing here reaches a cluster.
+@Suite struct PageRoutesTests {
+    private var options = PageOptions(
+        broker: 7,
+        listener: .init(address: Address(host: "127.0.0.1", port: 1))
+    ) { HealthReport(isHealthy: false, status: "<script>starting") }
+
+    private func ask(
+        _ target: String,
+        method: String = "GET",
+        from address: String = "127.0.0.1",
+        _ headers: [String: String] = [:],
+        at routes: PageRoutes? = nil
+    ) async throws -> ConsoleResponse {
+        let request = ConsoleRequest(
+            method: method,
+            target: target,
+            headers: ["host": "localhost:9644"].merging(headers) { $1 },
+            peer: try SocketAddress(ipAddress: address, port: 50_000)
+        )
+        let routes = routes ?? PageRoutes(options)
+        return await withCheckedContinuation { done in
+            routes.answer(request) { done.resume(returning: $0) }
+        }
+    }
+
+    @Test func `the first page tells the broker's health as text, under a strict policy`()
+        async throws
+    {
+        let page = try await ask("/")
+        let text = String(buffer: page.body)
+        #expect(text.contains("<h1>Broker 7 does not serve</h1><p>&#60;script&#62;starting</p>"))
+        #expect(text.hasSuffix("</html>\n"))
+        let policy = try #require(page.headers["content-security-policy"])
+        #expect(policy.hasPrefix("default-src 'none'") && !policy.contains("unsafe"))
+    }
+
+    @Test(arguments: [
+        ("localhost", 200), ("127.0.0.1:1", 200), ("[::1]:9644", 200), ("[::1]", 200),
+        ("B1.example:9644", 200), ("evil.example:9644", 421), ("localhost.evil.example", 421),
+        ("127.0.0.1.evil.example", 421), ("localhost,evil.example", 421), ("", 421),
+    ])
+    mutating func `only known names are answered`(host: String, status: Int) async throws {
+        options.hosts = ["b1.example"]
+        for path in ["/", "/api/v1/session"] {
+            #expect(try await ask(path, ["host": host]).status == status)
+        }
+    }
+
+    @Test mutating func `other machines need to be named, also behind a proxy`() async throws {
+        #expect(try await ask("/", from: "10.0.0.1").status == 403)
+        #expect(try await ask("/", ["x-forwarded-for": "10.0.0.1"]).status == 403)
+        options.networks = [try #require(IPNetwork("10.0.0.0/24"))]
+        #expect(try await ask("/", from: "10.0.0.1").status == 200)
+        #expect(try await ask("/", from: "10.0.1.1").status == 403)
+    }
+
+    @Test mutating func `a rule with a host keeps visitors of other machines out`() async throws {
+        options.networks = [try #require(IPNetwork("10.0.0.0/24"))]
+        options.rules = { _ in
+            [AccessRule(.deny, "User:*", .read, .topic("t"), pattern: .literal, host: "10.0.0.1")]
+        }
+        let answer = try await ask("/api/v1/messages?topic=t", from: "10.0.0.1")
+        #expect(answer.status == 403)
+        #expect(String(buffer: answer.body).contains("names a host"))
+    }
+
+    @Test(arguments: [
+        ["sec-fetch-site": "cross-site"], ["sec-fetch-site": "same-site"],
+        ["origin": "http://localhost:8080"], ["origin": "null"],
+    ])
+    func `pages of other sites get nothing of the API`(headers: [String: String]) async throws {
+        #expect(try await ask("/api/v1/session", headers).status == 403)
+    }
+
+    @Test mutating func `writing needs the setting and the page's token`() async throws {
+        for (writers, isShown, status) in [
+            (PageOptions.Writers.nobody, true, 403), (.everybody, false, 403),
+            (.entitled, false, 403),
+            // It is let in, and has no body.
+            (.everybody, true, 400),
+        ] {
+            options.writers = writers
+            let routes = PageRoutes(options)
+            let headers = ["authorization": "Bearer \(isShown ? routes.token : "other")"]
+            let answer = try await ask("/api/v1/messages", method: "POST", headers, at: routes)
+            #expect(answer.status == status)
+        }
+    }
+
+    @Test mutating func `where clients log in, the page's token opens nothing`() async throws {
+        options.listener?.mechanisms = [.scramSHA512]
+        options.writers = .entitled
+        let routes = PageRoutes(options)
+        for row in ApiRoute.all where !["/status", "/api/v1/session"].contains(row.path) {
+            let query = row.parameters.filter(["topic", "partition", "offset"].contains)
+            let target = "\(row.path)?" + query.map { "\($0)=0" }.joined(separator: "&")
+            let headers = ["authorization": "Bearer \(routes.token)"]
+            let answer = try await ask(target, method: row.method, headers, at: routes)
+            #expect(answer.status == 401, "\(target)")
+        }
+    }
+
+    @Test(arguments: [
+        "topics?colour=red", "topics?order=age", "topics?offset=-1", "topic", "topic?name=%f",
+        "history?topic=a&group=b", "messages?topic=t&cursor=0:-1", "messages?topic=t&cursor=::",
+        "messages?topic=t&offset=1&time=1", "messages?topic=t&offset=9223372036854775808",
+    ])
+    func `wrong parameters are refused`(target: String) async throws {
+        #expect(try await ask("/api/v1/\(target)").status == 400)
+    }
+
+    @Test func `guesses are limited for each address, and a right one does not clear them`() throws
+    {
+        var attempts = LoginAttempts()
+        let now = ContinuousClock.now
+        func begin(_ text: String, after seconds: Int = 0) throws -> Bool {
+            let address = try #require(IPAddressBits(text))
+            return attempts.begin(from: address, at: now + .seconds(seconds))
+        }
+        for number in 1...5 { #expect(try begin("2001:db8::\(number)")) }
+        #expect(try !begin("2001:db8::6"))
+        #expect(try begin("10.0.0.1"))
+        attempts.forgive(try #require(IPAddressBits("2001:db8::1")))
+        #expect(try begin("2001:db8::1"))
+        #expect(try !begin("2001:db8::1", after: 59))
+        #expect(try begin("2001:db8::1", after: 60))
+    }
+
+    @Test func `nothing is left of a visitor who has gone`() async throws {
+        let sessions = Sessions(options)
+        _ = try await sessions.link(of: sessions.visitor(nil))
+        #expect(await sessions.sweep(at: .now))
+        #expect(await !sessions.sweep(at: .now + .seconds(31)))
+    }
+}

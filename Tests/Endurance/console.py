@@ -1,0 +1,240 @@
+"""The console's page in a real browser: that it works, and what it costs."""
+
+import json
+import os
+import pathlib
+import time
+import urllib.parse
+
+from chromium import ENTER, LEFT, Chromium
+from cluster import BROKERS, HTTP, QUIET, Cluster, median, until
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import admin as kafka
+
+SCRIPT = "<img src=x onerror=window.hacked=1><script>window.hacked=1</script>"
+GROUP = f"{SCRIPT}/../?&#\u202edrowssap"
+LONG_TOPIC = "w" * 249
+
+
+def page(name="", broker="broker1", /, **parameters):
+    return f"http://127.0.0.1:{HTTP[broker]}/#/{name}?{urllib.parse.urlencode(parameters)}"
+
+
+def write(cluster, topic, *records):
+    producer = Producer(cluster.client, logger=QUIET)
+    for record in records:
+        producer.produce(topic, **record)
+    until(f"{topic} is written", lambda: producer.flush(1) == 0)
+
+
+def browser(binaries, home, promise, partitions):
+    """Every page in Chromium: hostile names, a phone, a login, killed brokers, many partitions."""
+    with Cluster(binaries, home, offsets_topic_partitions=3) as cluster, Chromium() as chromium:
+        cluster.change("^  produce: false", "  produce: true", "broker1")
+        # Visitors of broker 2 log in.
+        cluster.change("^  listener: auto", "  listener: client", "broker1", "broker3")
+        for number, name in enumerate(BROKERS):
+            login = f"  login:\n    address: 127.0.0.1:{29292 + number}\n    sasl: [SCRAM-SHA-512]"
+            cluster.change("^# client_listeners:", f"client_listeners:\n{login}", name)
+        cluster.start()
+        chromium.open(page(), "All is well", "No topics to show yet")
+        cluster.create("orders", 3)
+        cluster.create(LONG_TOPIC)
+        messages(cluster, chromium, promise)
+        hostile(cluster, chromium, promise)
+        login(cluster, chromium, promise)
+        kills(cluster, chromium, promise)
+        many(cluster, chromium, promise, partitions)
+        errors = chromium.errors()
+        promise("no script fails, and the policy refuses nothing", errors or "none", not errors)
+
+
+def messages(cluster, chromium, promise):
+    records = [{"value": json.dumps({"n": n, "id": 2**63 - 1}), "partition": n % 3} for n in range(120)]
+    write(cluster, "orders", *({**r, "timestamp": 10**12 + n} for n, r in enumerate(records)))
+    chromium.shows("orders")
+    chromium.press("orders")
+    chromium.shows("The log of each partition")
+    chromium.press("Messages")
+    chromium.shows("50 messages", '"n": 119')
+    write(cluster, "orders", {"value": "fresh from a client"})
+    seconds = chromium.shows("fresh from a client")
+    promise("a new message shows by itself", f"after {seconds:.1f} s", True)
+    chromium.press("Older messages")
+    chromium.shows("101 messages")
+    chromium.press("Write a message")
+    chromium.type("[name=value]", "typed by hand")
+    chromium.type("[name=key]", "my key" + ENTER)
+    chromium.shows("Written to partition", "102 messages")
+    chromium.type("[name=search]", '"N": 7,' + ENTER)
+    chromium.shows("1 message found among 122")
+    chromium.type(".messages summary", ENTER)
+    chromium.shows('{\n  "n": 7,\n  "id": 9223372036854775807\n}')
+    chromium.press("Bytes")
+    chromium.shows("7b 22 6e 22")
+    chromium.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(cluster.home))
+    chromium.press("Download")
+    file = cluster.home / "orders-1-2.value"
+    until("the download is there", lambda: file.exists() and file.stat().st_size)
+    is_same = file.read_text() == records[7]["value"]
+    promise("messages are leafed through, written, found, downloaded", file.name, is_same)
+
+
+def hostile(cluster, chromium, promise):
+    values = [
+        SCRIPT, json.dumps({SCRIPT: SCRIPT}), "x" * 900_000, os.urandom(900_000), None, "",
+        "שלום \u202egnp.exe", "z" + "\u0301" * 900, "[" * 1000 + "]" * 1000,
+    ]
+    headers = [(SCRIPT, SCRIPT)] * 500
+    write(cluster, LONG_TOPIC, *({"value": v, "key": GROUP, "headers": headers} for v in values))
+    settings = {"group.id": GROUP, "client.id": SCRIPT, "enable.auto.commit": False}
+    consumer = Consumer({**cluster.client, **settings}, logger=QUIET)
+    consumer.subscribe([LONG_TOPIC])
+    until("the consumer has a partition", lambda: [consumer.poll(0.1), consumer.assignment()][1])
+    consumer.commit(offsets=[TopicPartition(LONG_TOPIC, 0, 2)], asynchronous=False)
+    shown = GROUP.replace("\u202e", "‹U+202E›")
+    flaws = []
+    pages = [
+        (page(), "Brokers and controllers", "Leads"),
+        (page("topics"), "3 replicas", LONG_TOPIC),
+        (page("topic", name=LONG_TOPIC), "The log of each partition", shown),
+        (page("settings", name=LONG_TOPIC), "retention.ms"),
+        (page("messages", topic=LONG_TOPIC), "9 messages", "‹U+202E›gnp.exe", SCRIPT),
+        (page("groups"), "Members", shown),
+        (page("group", name=GROUP), "Who holds what", shown, "lag 7"),
+        (page("timeline"), "Leaders", "A topic was created"),
+        (page("topic", name=SCRIPT), SCRIPT),
+    ]
+    for address, *texts in pages:
+        chromium.screen(1280, 900)
+        chromium.open(address, *texts)
+        chromium.value("document.querySelectorAll('details').forEach((one) => one.open = true)")
+        if "messages" in address:
+            chromium.shows("the first 20 of 500", "a tombstone")
+            chromium.press("Show more")
+            chromium.shows("the first 256 KiB of")
+        flaws += [f"{address[-30:]}: a {role} has no name" for role in chromium.nameless()]
+        if chromium.value("window.hacked || document.querySelector('main img, main script')"):
+            flaws.append(f"{address[-30:]}: a text became HTML")
+        for width in (1280, 360):
+            chromium.screen(width, 800, "dark")
+            if chromium.value("document.documentElement.scrollWidth > innerWidth"):
+                flaws.append(f"{address[:40]} is wider than {width} pixels")
+    consumer.close()
+    promise(
+        "every page shows hostile texts as texts, fits a phone, and names its controls",
+        flaws or f"{len(pages)} pages",
+        not flaws,
+    )
+    chromium.screen(1280, 900)
+    chromium.open(page(), "All is well")
+    chromium.type(".plot", LEFT)
+    chromium.shows("written ")
+    chromium.press("Dark")
+    colour = chromium.value("getComputedStyle(document.body).backgroundColor")
+    tip = chromium.value("document.querySelector('.plot').ariaLabel")
+    promise("charts are read by keyboard, and it can be dark", f"{tip}; {colour}", colour == "rgb(16, 18, 24)")
+
+
+def login(cluster, chromium, promise):
+    kind = kafka.ScramCredentialInfo(kafka.ScramMechanism.SCRAM_SHA_512, 4096)
+    admin = kafka.AdminClient(cluster.client, logger=QUIET)
+    admin.alter_user_scram_credentials([kafka.UserScramCredentialUpsertion("ann", kind, b"secret")])["ann"].result()
+    chromium.open(page("topics", "broker2"), "Log in")
+    chromium.type("[name=user]", "ann")
+    chromium.type("[name=password]", "secre" + ENTER)
+    chromium.shows("The name or password is wrong")
+    chromium.type("[name=password]", "t" + ENTER)
+    chromium.shows("ann at broker 2", "orders")
+    chromium.call("/refresh")
+    chromium.shows("orders")
+    chromium.press("Log out")
+    chromium.shows("Password")
+    promise("a visitor logs in and out", "ann", "orders" not in chromium.text())
+
+
+def kills(cluster, chromium, promise):
+    chromium.open(page(), "All is well")
+    cluster.kill("broker3")
+    seconds = chromium.shows("needs a look", "Broker 3 (", "systemctl start brokerd", "out of reach")
+    promise("a killed broker shows, with what to do", f"after {seconds:.1f} s", seconds < 30)
+    chromium.devtools("Emulation.setScriptExecutionDisabled", value=True)
+    chromium.open(f"http://localhost:{HTTP['broker1']}/", "The cluster is degraded", "Broker 3 (")
+    chromium.devtools("Emulation.setScriptExecutionDisabled", value=False)
+    promise("and without JavaScript", chromium.text().split("\n")[1], True)
+    cluster.start("broker3")
+    chromium.open(page("timeline"), "roker 3")
+    chromium.open(page(), "All is well")
+    cluster.kill("broker1")
+    chromium.shows("Broker 1 does not answer. This is how it was at")
+    cluster.start("broker1")
+    seconds = until("it goes on", lambda: "does not answer." not in chromium.text(), pause=0.2)[1]
+    chromium.shows("All is well")
+    promise("the page outlives its own broker", f"back {seconds:.1f} s after that one", True)
+
+
+def many(cluster, chromium, promise, partitions):
+    cluster.create("many", partitions, copies=1)
+    write(cluster, "many", {"value": "far behind", "partition": partitions - 1})
+    seconds = [
+        chromium.open(page("topics"), f"{partitions:,} × 1 replica"),
+        chromium.open(page("messages", topic="many"), "far behind"),
+        chromium.open(page(), "All is well", "Leads"),
+        chromium.open(page("topic", name="many"), f"1–50 of {partitions:,}"),
+    ]
+    chromium.press("Last")
+    seconds.append(chromium.shows(f"–{partitions:,} of {partitions:,}"))
+    size = chromium.value("document.querySelectorAll('*').length")
+    promise(
+        f"pages stay small and quick with {partitions:,} partitions",
+        f"{', '.join(f'{one:.1f}' for one in seconds)} s; {size} elements",
+        max(seconds) < 15 and size < 2000,
+    )
+
+
+def console(binaries, home, promise, seconds, partitions):
+    """The first paint of the console's page, and what a broker pays for it."""
+    with Cluster(binaries, home) as cluster, Chromium() as chromium:
+        cluster.start()
+        cluster.create("orders", partitions)
+        write(cluster, "orders", *({"value": "x" * 200} for _ in range(1000)))
+        process = pathlib.Path(f"/proc/{cluster.processes['broker1'].pid}")
+
+        def share():
+            """Of a core, in percent; exact, where /proc/PID/stat counts in steps of 10 ms."""
+            clock = (~cluster.processes["broker1"].pid << 3) | 2
+            before = time.clock_gettime(clock)
+            time.sleep(seconds)
+            return (time.clock_gettime(clock) - before) / seconds * 100
+
+        def sockets():
+            return cluster.metric("broker1", 'connections{listener="client"}')
+
+        idle, threads = share(), len(list(process.glob("task/*")))
+        chromium.devtools("Network.enable")
+        chromium.devtools("Network.setCacheDisabled", cacheDisabled=True)
+        paint = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime"
+        paints = []
+        for _ in range(5):
+            chromium.open("about:blank")
+            chromium.open(page(), "All is well")
+            paints.append(until("it is painted", lambda: chromium.value(paint))[0])
+        text = ", ".join(f"{one:.0f}" for one in paints)
+        promise("first paint below 200 ms, nothing cached", f"{text} ms", median(paints) < 200)
+        for name, parameters, text in [
+            ("overview", {}, "All is well"),
+            ("topic", {"name": "orders"}, "The log of each"),
+            ("messages", {"topic": "orders"}, "50 messages"),
+        ]:
+            chromium.open(page(name, **parameters), text)
+            cost = share() - idle
+            promise(f"{name} costs below 1 % of a core", f"{cost:.2f} % above {idle:.2f} %", cost < 1)
+        chromium.open("about:blank")
+        waited = until("the console's connections are closed", lambda: not sockets(), 90, 1)[1]
+        cost = share() - idle
+        promise(
+            "and nothing when nobody looks",
+            f"{cost:+.2f} %; its connections were closed after {waited:.0f} s; "
+            f"{len(list(process.glob('task/*')))} threads, {threads} before",
+            cost < max(0.2, idle / 5),
+        )
