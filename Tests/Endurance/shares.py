@@ -66,6 +66,9 @@ def shares(binaries, home, promise, kills, rate, members):
                 process.kill()
                 process.wait()
         judge(written, read(paths), kills, promise)
+        cluster.stop()
+        damage = cluster.damage()
+        promise("the logs of all replicas are whole and alike", damage[:3] or "yes", not damage)
 
 
 def configure(cluster):
