@@ -159,12 +159,13 @@ public final class Broker {
             controllers: controllers,
             metrics: metrics
         )
-        serveTransactions()
-        shard.recordWriter = recordWriter
-        serveShares()
+        connectParts()
     }
 
-    private func serveTransactions() {
+    /// Gives the shard those parts that need the whole broker.
+    private func connectParts() {
+        serveShares()
+        shard.recordWriter = recordWriter
         shard.transactions = transactions
         shard.transactionVerifier = TransactionVerifications(self)
     }

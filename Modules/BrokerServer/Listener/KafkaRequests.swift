@@ -1,90 +1,10 @@
 import KafkaProtocol
 import Model
 
-/// A right that the requests of an API ask for: something is done with things of a kind.
-struct RequiredRight: Hashable, Sendable {
-    let operation: AccessOperation
-    let kind: AccessResource.Kind
-
-    static func topic(_ operation: AccessOperation) -> RequiredRight {
-        RequiredRight(operation: operation, kind: .topic)
-    }
-
-    static func group(_ operation: AccessOperation) -> RequiredRight {
-        RequiredRight(operation: operation, kind: .group)
-    }
-
-    static func transactionalID(_ operation: AccessOperation) -> RequiredRight {
-        RequiredRight(operation: operation, kind: .transactionalID)
-    }
-
-    static func cluster(_ operation: AccessOperation) -> RequiredRight {
-        RequiredRight(operation: operation, kind: .cluster)
-    }
-}
-
-/// One API that the client listener answers.
-///
-/// A class, since it is looked up for every request.
-final class KafkaRequestEntry: Sendable {
-    let api: ApiKey
-    /// What ApiVersions says.
-    let advertised: ClosedRange<Int16>
-    /// What is answered; narrower than `advertised` only for Produce, see `KafkaVersions`.
-    let served: ClosedRange<Int16>
-    /// The rights that its handler asks for, each where the request needs it; none if everybody may
-    /// send it and its answer hides what the client may not see.
-    let needs: [RequiredRight]
-    /// The largest request, in bytes: what a large cluster's clients need, and no more.
-    let requestBytesMax: Int
-    /// Memory that a request takes for each of its bytes, decoded values included; an estimate.
-    let memoryPerByte: Int
-    /// The most elements, all arrays together, that the handler looks at in one turn.
-    let itemsMax: Int
-    /// How a request with more of them is answered; nil if it is refused.
-    let divider: RequestDivider?
-    /// Whether answers may be much longer than their requests: a connection gets one after the
-    /// other, while there is memory for them.
-    let hasLongAnswers: Bool
-    /// Decodes the body and answers; runs on the broker's event loop.
-    let handle: Handle
-
-    /// A handler: a function without state.
-    typealias Handle =
-        @Sendable (Broker, KafkaRequest, inout KafkaReader) throws(KafkaCodecError) -> Void
-
-    init(
-        _ api: ApiKey,
-        needs: [RequiredRight],
-        requestBytesMax: Int = KafkaFrameSplitter.smallBytesMax,
-        memoryPerByte: Int = 4,
-        itemsMax: Int = LongRequests.itemsMax,
-        divider: RequestDivider? = nil,
-        hasLongAnswers: Bool = false,
-        _ handle: @escaping Handle
-    ) {
-        guard let versions = KafkaVersions.advertised(api), let served = KafkaVersions.served(api)
-        else { preconditionFailure("\(api) has a handler and is not advertised") }
-        self.api = api
-        self.advertised = versions
-        self.served = served
-        self.needs = needs
-        self.requestBytesMax = requestBytesMax
-        self.memoryPerByte = memoryPerByte
-        self.itemsMax = itemsMax
-        self.divider = divider
-        self.hasLongAnswers = hasLongAnswers
-        self.handle = handle
-    }
-}
-
 /// What the client listener answers: this list is complete, nothing registers itself elsewhere.
 enum KafkaRequests {
     /// Every API, in the order of its key.
-    static let all = (rows + modernGroups + shareRows).sorted { $0.api.rawValue < $1.api.rawValue }
-
-    /// Those that have no file of their own.
-    private static let rows: [KafkaRequestEntry] = [
+    static let all: [KafkaRequestEntry] = [
         // Record batches are slices of the frame; only the limit of all frames counts.
         KafkaRequestEntry(
             .produce,
@@ -347,6 +267,23 @@ enum KafkaRequests {
             hasLongAnswers: true,
             TransactionListHandlers.list
         ),
+        // A member names all of its topics and partitions.
+        KafkaRequestEntry(
+            .consumerGroupHeartbeat,
+            needs: [.group(.read), .topic(.describe)],
+            requestBytesMax: 2 << 20,
+            itemsMax: LongRequests.partItemsMax,
+            ModernGroupHandlers.consumerHeartbeat
+        ),
+        KafkaRequestEntry(
+            .consumerGroupDescribe,
+            needs: [.group(.describe)],
+            requestBytesMax: 8 << 20,
+            itemsMax: RequestDivider.describedGroupsMax,
+            divider: .consumerGroupDescribe,
+            hasLongAnswers: true,
+            ModernGroupHandlers.consumerDescribe
+        ),
         KafkaRequestEntry(
             .listConfigResources,
             needs: [.cluster(.describeConfigs)],
@@ -360,8 +297,58 @@ enum KafkaRequests {
             hasLongAnswers: true,
             DescribeTopicPartitionsHandler.handle
         ),
+        KafkaRequestEntry(
+            .shareGroupHeartbeat,
+            needs: [.group(.read), .topic(.describe)],
+            requestBytesMax: 2 << 20,
+            itemsMax: LongRequests.partItemsMax,
+            ModernGroupHandlers.shareHeartbeat
+        ),
+        KafkaRequestEntry(
+            .shareGroupDescribe,
+            needs: [.group(.describe)],
+            requestBytesMax: 8 << 20,
+            itemsMax: RequestDivider.describedGroupsMax,
+            divider: .shareGroupDescribe,
+            hasLongAnswers: true,
+            ModernGroupHandlers.shareDescribe
+        ),
+        // Clients may name each offset that they acknowledge.
+        KafkaRequestEntry(
+            .shareFetch,
+            needs: [.group(.read), .topic(.read)],
+            requestBytesMax: 256 << 10,
+            itemsMax: LongRequests.partItemsMax,
+            hasLongAnswers: true,
+            ShareHandlers.fetch
+        ),
+        KafkaRequestEntry(
+            .shareAcknowledge,
+            needs: [.group(.read), .topic(.read)],
+            requestBytesMax: 256 << 10,
+            itemsMax: LongRequests.partItemsMax,
+            ShareHandlers.acknowledge
+        ),
         KafkaRequestEntry(.addRaftVoter, needs: [.cluster(.alter)], QuorumHandlers.add),
         KafkaRequestEntry(.removeRaftVoter, needs: [.cluster(.alter)], QuorumHandlers.remove),
+        KafkaRequestEntry(
+            .describeShareGroupOffsets,
+            needs: [.group(.describe), .topic(.describe)],
+            itemsMax: LongRequests.partItemsMax,
+            hasLongAnswers: true,
+            ShareOffsetHandlers.describe
+        ),
+        KafkaRequestEntry(
+            .alterShareGroupOffsets,
+            needs: [.group(.read), .topic(.read)],
+            itemsMax: LongRequests.partItemsMax,
+            ShareOffsetHandlers.alter
+        ),
+        KafkaRequestEntry(
+            .deleteShareGroupOffsets,
+            needs: [.group(.delete), .topic(.read)],
+            ShareOffsetHandlers.delete
+        ),
         KafkaRequestEntry(
             .scrubTopic,
             needs: [.topic(.describe), .topic(.alter)],
@@ -459,6 +446,11 @@ enum KafkaRequests {
     static func hasLongAnswers(_ key: Int16) -> Bool {
         let place = Self.place(of: key)
         return longAnswers.indices.contains(place) && longAnswers[place]
+    }
+
+    /// Whether an API's answers are records.
+    static func fetchesRecords(_ key: Int16?) -> Bool {
+        key == ApiKey.fetch.rawValue || key == ApiKey.shareFetch.rawValue
     }
 
     /// The largest request of an API, by its key; what is not answered may be small only.

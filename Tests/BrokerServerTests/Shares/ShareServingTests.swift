@@ -10,68 +10,6 @@ import Testing
 
 @testable import BrokerServer
 
-/// A member of the share group `g` with a connection of its own, for the topic `t`.
-private final class Member {
-    let client: TestClient
-    var requests: ShareRequests
-
-    init(_ name: String, _ broker: TestBroker) async throws {
-        client = try await broker.client()
-        let topic = try await broker.reference.run { $0.metadata.topic(named: "t")?.topicID.id }
-        requests = ShareRequests(member: name, topic: try #require(topic))
-    }
-
-    func call(_ request: ShareFetchRequest) async throws -> ShareFetchResponse {
-        try await client.call(.shareFetch, 2, request, ShareFetchResponse.self)
-    }
-
-    /// What it gets, as `value x deliveries`.
-    func fetch(_ partitions: [Int32] = [0], records: Int32 = 500, wait: Int32 = 0) async throws
-        -> [String]
-    {
-        Self.got(
-            try await call(requests.fetch(partitions, records: records, wait: wait, isExact: true))
-        )
-    }
-
-    static func got(_ response: ShareFetchResponse) -> [String] {
-        #expect(response.errorCode == 0)
-        return response.responses.flatMap(\.partitions).flatMap { partition in
-            #expect(partition.errorCode == 0 && partition.acknowledgeErrorCode == 0)
-            return records(partition.records).compactMap { offset, record in
-                partition.acquiredRecords.first {
-                    ($0.firstOffset...$0.lastOffset).contains(offset)
-                }
-                .map {
-                    String(decoding: record.value ?? [], as: UTF8.self) + "x\($0.deliveryCount)"
-                }
-            }
-        }
-    }
-
-    static func records(_ bytes: ByteBuffer?) -> [(Int64, Record)] {
-        (bytes?.recordBatches ?? []).flatMap { header, batch in
-            let plain = Array(batch.readableBytesView.dropFirst(RecordBatchHeader.size))
-            return IteratorSequence(RecordIterator(plain, count: header.recordCount)).map {
-                (header.baseOffset.rawValue + Int64($0.offsetDelta), $0)
-            }
-        }
-    }
-
-    func say(_ said: ShareAcknowledgement...) async throws -> KafkaError? {
-        let request = requests.acknowledge(said)
-        let response = try await client.call(
-            .shareAcknowledge,
-            2,
-            request,
-            ShareAcknowledgeResponse.self
-        )
-        return KafkaError(
-            rawValue: response.responses.first?.partitions.first?.errorCode ?? response.errorCode
-        )
-    }
-}
-
 /// Share groups at a whole broker.
 @Suite struct ShareServingTests {
     private static let long: Int32 = 60_000
@@ -90,7 +28,8 @@ private final class Member {
         try await commit(.changeGroupConfigs(GroupConfigChange(group: "g", configs: delta)), broker)
         try await broker.createTopic("t", partitions: partitions)
         try await configure(broker, topic)
-        return (broker, try await broker.client())
+        let client = try await broker.client()
+        return (broker, client)
     }
 
     private func commit(_ command: MetadataCommand, _ broker: TestBroker) async throws {
@@ -130,7 +69,8 @@ private final class Member {
     }
 
     /// Sends a fetch, and returns when it waits.
-    private func park(_ member: Member, _ partitions: [Int32], _ broker: TestBroker) async throws
+    private func park(_ member: ShareMember, _ partitions: [Int32], _ broker: TestBroker)
+        async throws
         -> EventLoopFuture<ByteBuffer>
     {
         let count = {
@@ -144,7 +84,7 @@ private final class Member {
     }
 
     private func got(_ answer: EventLoopFuture<ByteBuffer>) async throws -> [String] {
-        Member.got(
+        ShareMember.got(
             try TestClient.decode(try await answer.get(), .shareFetch, 2, ShareFetchResponse.self)
         )
     }
@@ -154,7 +94,8 @@ private final class Member {
     {
         let (broker, client) = try await start()
         try await produce(client, testBatch(["a", "b", "c", "d"]))
-        let (one, other) = (try await Member("1", broker), try await Member("2", broker))
+        let one = try await ShareMember("1", broker)
+        let other = try await ShareMember("2", broker)
         #expect(try await one.fetch(records: 3) == ["ax1", "bx1", "cx1"])
         #expect(try await other.fetch() == ["dx1"])
         #expect(try await other.say(.init(0, .accept)) == .invalidRecordState)
@@ -162,7 +103,8 @@ private final class Member {
         try await broker.stop()
         let again = try await TestBroker.start(after: broker)
         await again.waitForLeaders(of: "t")
-        let (back, third) = (try await Member("1", again), try await Member("3", again))
+        let back = try await ShareMember("1", again)
+        let third = try await ShareMember("3", again)
         #expect(try await third.fetch() == ["bx2"])
         back.requests.epoch = 1
         #expect(try await back.say(.init(2, .renew)) == .shareSessionNotFound)
@@ -188,7 +130,7 @@ private final class Member {
             }
         }
         #expect(try await saved().prefix(4) == [0, 0, 0, 1])
-        #expect(try await Member("1", broker).fetch(records: 1) == ["ax1"])
+        #expect(try await ShareMember("1", broker).fetch(records: 1) == ["ax1"])
         let bytes = try await saved()
         let isSame = try await broker.reference.run { broker in
             guard let partition = broker.shard.table.partition("t", 0) else { return false }
@@ -208,7 +150,8 @@ private final class Member {
     {
         let (broker, client) = try await start()
         try await produce(client, testBatch(["a"]))
-        let (one, other) = (try await Member("1", broker), try await Member("2", broker))
+        let one = try await ShareMember("1", broker)
+        let other = try await ShareMember("2", broker)
         #expect(try await one.fetch() == ["ax1"])
         let last = {
             try await broker.reference.run {
@@ -244,7 +187,7 @@ private final class Member {
         let all: [Int32] = [0, 1, 2, 3]
         var waiting: [EventLoopFuture<ByteBuffer>] = []
         for name in 0..<4 {
-            waiting.append(try await park(try await Member("\(name)", broker), all, broker))
+            waiting.append(try await park(try await ShareMember("\(name)", broker), all, broker))
         }
         try await produce(client, testBatch(["a", "b", "c"]), to: 2)
         try await produce(client, testBatch(["d"]), to: 3)
@@ -258,11 +201,11 @@ private final class Member {
                 to: number
             )
         }
-        let member = try await Member("m", broker)
+        let member = try await ShareMember("m", broker)
         values = []
         for round in 0..<6 { values += try await member.fetch(round == 0 ? all : [], records: 2) }
         #expect(values.count == 12 && Set(values).count == 4)
-        let gone = try await Member("gone", broker)
+        let gone = try await ShareMember("gone", broker)
         gone.requests.group = "late"
         _ = try await park(gone, all, broker)
         await gone.client.close()
@@ -278,7 +221,7 @@ private final class Member {
         let now = try await broker.reference.run { $0.unixMilliseconds }
         try await produce(client, testBatch(["a"], timestamp: now - 7_200_000))
         try await produce(client, testBatch(["b"], timestamp: now))
-        let member = try await Member("1", broker)
+        let member = try await ShareMember("1", broker)
         let first = try await member.fetch()
         try await produce(client, testBatch(["c"], timestamp: now))
         #expect(first + (try await member.fetch()) == expected)
@@ -303,7 +246,7 @@ private final class Member {
             }
             #expect(error == .none)
         }
-        #expect(try await Member("1", broker).fetch() == expected)
+        #expect(try await ShareMember("1", broker).fetch() == expected)
         let open = try await broker.reference.run {
             $0.shard.table.partition("t", 0)?.shares.groups["g"]?.runs.count
         }
@@ -314,7 +257,7 @@ private final class Member {
     @Test func `deleted records are forgotten, also those that are locked`() async throws {
         let (broker, client) = try await start()
         try await produce(client, testBatch(["a", "b", "c", "d"]))
-        let member = try await Member("1", broker)
+        let member = try await ShareMember("1", broker)
         #expect(try await member.fetch(records: 1) == ["ax1"])
         let error: KafkaError = await broker.reference.wait { broker, done in
             broker.shard.table.partition("t", 0)?.deleteRecords(before: 3) { done($0) }
@@ -335,6 +278,8 @@ private final class Member {
                 timestamp: 1_000
             )
             try await produce(client, ByteBuffer(bytes: batch))
+            // Its note is cleaned away with the records around it.
+            if number == 7 { #expect(try await ShareMember("0", broker).fetch().count == 8) }
         }
         try await configure(broker, ["cleanup.policy": "compact"])
         try await eventually {
@@ -343,12 +288,16 @@ private final class Member {
         try await broker.stop()
         let again = try await TestBroker.start(after: broker)
         await again.waitForLeaders(of: "t")
-        let member = try await Member("1", again)
+        let member = try await ShareMember("1", again)
         var values: [String] = []
         while values.last != "99x1" {
             values += try await member.fetch(records: 2, wait: Self.long)
         }
-        #expect(values == ["7x1", "47x1", "87x1", "99x1"])
+        #expect(values == ["47x1", "87x1", "99x1"])
+        member.requests = ShareRequests(member: "0", topic: member.requests.topic)
+        #expect(try await member.fetch().isEmpty)
+        #expect(try await member.say(.init(0...7, .release)) == KafkaError.none)
+        #expect(try await member.fetch(wait: Self.long) == ["7x2"])
         try await again.stop()
     }
 
@@ -356,7 +305,7 @@ private final class Member {
         let settings = ["martlet.dead.letter.topic": "dead", "martlet.retry.max": "1"]
         let (broker, client) = try await start(topic: settings)
         try await produce(client, testBatch(["a", "b", "c"]))
-        let member = try await Member("1", broker)
+        let member = try await ShareMember("1", broker)
         _ = try await member.fetch()
         #expect(
             try await member.say(.init(0, .release), .init(1, .accept), .init(2, .reject))
@@ -373,15 +322,15 @@ private final class Member {
         #expect(try await start() == 0)
         try await broker.createTopic("dead")
         try await eventually { try await start() == 3 }
-        let letters = Member.records(
+        let letters = ShareMember.records(
             try await ServingTests.fetch(client, ServingTests.fetchRequest("dead", 0)).records
         )
         let texts = letters.map { _, record in
             let letter = DeadLetter(record.headers)
             #expect(letter?.topic == "t" && letter?.group == "g")
             #expect(letter?.timestamp == 1_000 + (letter?.offset ?? -1))
-            return
-                "\(String(decoding: record.value ?? [], as: UTF8.self)) \(letter?.deliveries ?? 0) \(letter?.reason ?? "")"
+            let value = String(decoding: record.value ?? [], as: UTF8.self)
+            return "\(value) \(letter?.deliveries ?? 0) \(letter?.reason ?? "")"
         }
         #expect(texts.sorted() == ["a 2 out of tries: released", "c 1 rejected"])
         try await broker.stop()
@@ -396,7 +345,7 @@ private final class Member {
         let rules = [allow(.read, .group("g")), allow(.write, .topic("t")), reading]
         try await commit(.changeAccessRules(AccessRuleChange(added: rules, removed: [])), broker)
         try await produce(client, testBatch(["a"]))
-        let member = try await Member("1", broker)
+        let member = try await ShareMember("1", broker)
         #expect(try await member.fetch() == ["ax1"])
         let waiting = try await park(member, [], broker)
         try await commit(
@@ -416,7 +365,7 @@ private final class Member {
     @Test func `nothing is served below the feature level, or to too many groups`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
-        let member = try await Member("1", broker)
+        let member = try await ShareMember("1", broker)
         #expect(
             try await member.call(member.requests.fetch()).errorCode
                 == KafkaError.unsupportedVersion.rawValue
@@ -469,7 +418,7 @@ private final class Member {
             ]
         )
         #expect(try await described(nil) == [[1, 2], [-1, -1]])
-        let member = try await Member("1", broker)
+        let member = try await ShareMember("1", broker)
         #expect(try await member.fetch() == ["bx1", "cx1"])
         #expect(try await member.say(.init(2, .accept)) == KafkaError.none)
         #expect(try await described("t") == [[1, 1], [-1, -1]])

@@ -28,7 +28,8 @@ import Testing
         }
         #expect(records > Int(count) * 50 && deliveries > records && letters > 0)
         print(
-            "\(count) simulated clusters: \(records) records, \(deliveries) deliveries, \(letters) dead letters"
+            "\(count) simulated clusters: \(records) records, \(deliveries) deliveries, "
+                + "\(letters) dead letters"
         )
     }
 
