@@ -3,6 +3,7 @@ import Compression
 import KafkaProtocol
 import NIOCore
 import RaftLog
+import Model
 import RecordBatch
 
 @testable import BrokerServer
@@ -94,11 +95,25 @@ extension FuzzTarget {
             stateTimestamp: 5,
             members: [member]
         )
-        let records: [OffsetsRecord] = [
+        var records: [OffsetsRecord] = [
             .offset(group: "g", topic: "t", partition: 0, offset),
             .offset(group: "g", topic: "t", partition: 1, nil), .group("g", image),
             .group("g", nil),
         ]
+        let place = GroupPartition(topic: TopicID(UniqueID(high: 1, low: 2)), partition: 0)
+        let classic = MemberSubscription.Classic(
+            sessionTimeoutMilliseconds: 6_000,
+            protocols: [MemberProtocol(name: "range", metadata: [1, 2])]
+        )
+        let modern: [ModernRecord] = [
+            .epoch(2), .stamp(AssignmentStamp(epoch: 2, timestamp: 5)),
+            .subscription(member: "m", MemberSubscription(topics: ["t"], classic: classic)),
+            .target(member: "m", [place]),
+            .assignment(member: "m", MemberAssignment(epoch: 2, assigned: [place: 1])),
+            .pattern("t.*", PatternMatches(topics: ["t"], version: 3, timestamp: 5)),
+            .shareTopics([GroupTopic(id: place.topic, name: "t", partitionCount: 2)]),
+        ]
+        records += modern.flatMap { [.modern("g", .consumer, $0), .modern("s", .share, $0)] }
         return records.flatMap { OffsetsRecordCodec.batches([$0], timestamp: 1) }
             + OffsetsRecordCodec.batches(records, timestamp: 1)
     } _: { bytes in

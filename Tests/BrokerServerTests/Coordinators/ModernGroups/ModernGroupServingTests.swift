@@ -1,0 +1,226 @@
+import KafkaProtocol
+import Metadata
+import Model
+import NIOCore
+import Testing
+
+@testable import BrokerServer
+
+/// Consumer groups and share groups of a whole broker, through its sockets.
+@Suite struct ModernGroupServingTests {
+    private func start(
+        shards: Int = 1,
+        level: Int = FeatureLevel.newest,
+        rules: [AccessRule]? = nil
+    ) async throws -> (TestBroker, TestClient) {
+        let broker = try await TestBroker.start(shards: shards) {
+            if rules != nil { $0.superUsers = [] }
+            // Also small groups are assigned on the other thread.
+            $0.consumerGroups.assignmentSizeMax = 0
+            $0.consumerGroups.assignmentInterval = .zero
+        }
+        for name in ["orders", "other"] { try await broker.createTopic(name, partitions: 2) }
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.commit(.setFeatureLevel(level))
+            guard let rules else { return }
+            controller?.commit(.changeAccessRules(AccessRuleChange(added: rules, removed: [])))
+        }
+        let client = try await broker.client()
+        var find = FindCoordinatorRequest()
+        find.key = "g"
+        _ = try await client.call(.findCoordinator, 1, find, FindCoordinatorResponse.self)
+        await broker.waitForLeaders(of: TopicName.consumerOffsets.text)
+        return (broker, client)
+    }
+
+    private static var joining: ConsumerGroupHeartbeatRequest {
+        var request = ConsumerGroupHeartbeatRequest()
+        (request.groupId, request.memberId, request.rebalanceTimeoutMs) = ("g", "a", 30_000)
+        (request.subscribedTopicNames, request.topicPartitions) = (["orders"], [])
+        return request
+    }
+
+    private func send(_ request: ConsumerGroupHeartbeatRequest, _ client: TestClient) async throws
+        -> ConsumerGroupHeartbeatResponse
+    {
+        try await client.call(
+            .consumerGroupHeartbeat,
+            1,
+            request,
+            ConsumerGroupHeartbeatResponse.self
+        )
+    }
+
+    /// Sends heartbeats until the member has partitions.
+    private func join(_ request: ConsumerGroupHeartbeatRequest, _ client: TestClient) async throws
+        -> ConsumerGroupHeartbeatResponse
+    {
+        var request = request
+        while true {
+            let answer = try await send(request, client)
+            try #require(answer.errorCode == 0, "\(answer)")
+            if answer.assignment?.topicPartitions.isEmpty == false { return answer }
+            request.memberEpoch = answer.memberEpoch
+        }
+    }
+
+    private func describe(_ client: TestClient) async throws
+        -> ConsumerGroupDescribeResponse.DescribedGroup?
+    {
+        var request = ConsumerGroupDescribeRequest()
+        request.groupIds = ["g"]
+        return try await client.call(
+            .consumerGroupDescribe,
+            1,
+            request,
+            ConsumerGroupDescribeResponse.self
+        )
+        .groups.first
+    }
+
+    private func list(_ types: [String], _ client: TestClient) async throws -> [String] {
+        var request = ListGroupsRequest()
+        request.typesFilter = types
+        return try await client.call(.listGroups, 5, request, ListGroupsResponse.self).groups.map {
+            "\($0.groupId) \($0.groupType) \($0.groupState)"
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2)), arguments: [1, 3])
+    func `a consumer joins, with the times of its group, and is described and listed`(shards: Int)
+        async throws
+    {
+        let (broker, client) = try await start(shards: shards)
+        try await broker.reference.run { broker in
+            let set = TopicConfigs([ConfigEntry("consumer.heartbeat.interval.ms", "700")])
+            let change = GroupConfigChange(group: "g", configs: ConfigDelta(set: set))
+            (broker.controllers as? TestController)?.commit(.changeGroupConfigs(change))
+        }
+        let joined = try await join(Self.joining, client)
+        #expect(joined.assignment?.topicPartitions.map(\.partitions) == [[0, 1]])
+        #expect(joined.heartbeatIntervalMs == 700)
+        let group = try #require(try await describe(client))
+        #expect(group.groupState == "Stable" && group.assignorName == "uniform")
+        #expect(
+            group.members.map { $0.assignment.topicPartitions.map(\.topicName) } == [["orders"]]
+        )
+        #expect(try await list(["Consumer"], client) == ["g consumer Stable"])
+        #expect(try await list(["classic", "share"], client) == [])
+        var classic = DescribeGroupsRequest()
+        classic.groups = ["g"]
+        let other = try await client.call(.describeGroups, 6, classic, DescribeGroupsResponse.self)
+        #expect(other.groups.map(\.errorCode) == [KafkaError.groupIDNotFound.rawValue])
+        try await broker.stop()
+    }
+
+    @Test func `what is wrong with a heartbeat is said by name`() async throws {
+        let (broker, client) = try await start()
+        let changes: [(KafkaError, (inout ConsumerGroupHeartbeatRequest) -> Void)] = [
+            (.invalidRequest, { $0.memberId = "" }), (.invalidRequest, { $0.memberEpoch = -2 }),
+            (.invalidRequest, { $0.memberId = String(repeating: "m", count: 40_000) }),
+            (.invalidRequest, { $0.subscribedTopicNames = nil }),
+            (.invalidRequest, { $0.rebalanceTimeoutMs = -1 }),
+            (.invalidGroupID, { $0.groupId = "" }),
+            (.unsupportedAssignor, { $0.serverAssignor = "mine" }),
+            (.invalidRegularExpression, { $0.subscribedTopicRegex = "a(" }),
+            (.unknownMemberID, { $0.memberEpoch = 5 }),
+        ]
+        for (error, change) in changes {
+            var request = Self.joining
+            change(&request)
+            #expect(try await send(request, client).errorCode == error.rawValue)
+        }
+        #expect(try await list([], client) == [])
+        try await broker.stop()
+    }
+
+    @Test func `nothing is written that an older broker could not read`() async throws {
+        let (broker, client) = try await start(level: FeatureLevel.consumerProtocol - 1)
+        let answer = try await send(Self.joining, client)
+        #expect(answer.errorCode == KafkaError.unsupportedVersion.rawValue)
+        #expect(answer.errorMessage?.contains("feature level 9") == true)
+        try await broker.stop()
+    }
+
+    @Test(.timeLimit(.minutes(2)))
+    func `a pattern matches only topics that the client may describe`() async throws {
+        let (broker, client) = try await start(rules: [
+            AccessRule(.allow, "User:ANONYMOUS", .read, .group("g")),
+            AccessRule(.allow, "User:ANONYMOUS", .read, .topic("orders")),
+        ])
+        var request = Self.joining
+        request.subscribedTopicNames = ["other"]
+        #expect(
+            try await send(request, client).errorCode
+                == KafkaError.topicAuthorizationFailed.rawValue
+        )
+        (request.subscribedTopicNames, request.subscribedTopicRegex) = ([], ".*")
+        _ = try await join(request, client)
+        let target = try await describe(client)?.members.first?.targetAssignment
+        #expect(target?.topicPartitions.map(\.topicName) == ["orders"])
+        try await broker.reference.run { broker in
+            let denial = AccessRule(.deny, "User:*", .describe, .topic("orders"))
+            let change = AccessRuleChange(added: [denial], removed: [])
+            (broker.controllers as? TestController)?.commit(.changeAccessRules(change))
+        }
+        #expect(
+            try await describe(client)?.errorCode == KafkaError.topicAuthorizationFailed.rawValue
+        )
+        try await broker.stop()
+    }
+
+    @Test(.timeLimit(.minutes(2)))
+    func `a share group is deleted only when it is empty and its partitions have let go`()
+        async throws
+    {
+        let (broker, client) = try await start()
+        var beat = ShareGroupHeartbeatRequest()
+        (beat.groupId, beat.memberId, beat.subscribedTopicNames) = ("g", "a", ["orders"])
+        func send() async throws -> ShareGroupHeartbeatResponse {
+            let answer = try await client.call(
+                .shareGroupHeartbeat,
+                1,
+                beat,
+                ShareGroupHeartbeatResponse.self
+            )
+            try #require(answer.errorCode == 0)
+            return answer
+        }
+        func delete(whenPartitionsSay error: KafkaError?) async throws -> Int16? {
+            try await broker.reference.run { broker in
+                broker.shard.coordinator.removeShareState = { _, topics, done in
+                    done(topics.count == 1 ? error : .unknownTopicID)
+                }
+            }
+            var request = DeleteGroupsRequest()
+            request.groupsNames = ["g"]
+            return try await client.call(.deleteGroups, 2, request, DeleteGroupsResponse.self)
+                .results.first?.errorCode
+        }
+        while try await send().assignment?.topicPartitions.isEmpty != false {}
+        var request = ShareGroupDescribeRequest()
+        request.groupIds = ["g", "absent"]
+        let groups = try await client.call(
+            .shareGroupDescribe,
+            1,
+            request,
+            ShareGroupDescribeResponse.self
+        ).groups
+        #expect(groups.map(\.errorCode) == [0, KafkaError.groupIDNotFound.rawValue])
+        #expect(
+            groups.first?.members.first?.assignment.topicPartitions.first?.partitions == [0, 1]
+        )
+        #expect(try await delete(whenPartitionsSay: nil) == KafkaError.nonEmptyGroup.rawValue)
+        beat.memberEpoch = -1
+        _ = try await send()
+        #expect(
+            try await delete(whenPartitionsSay: .requestTimedOut)
+                == KafkaError.requestTimedOut.rawValue
+        )
+        #expect(try await list(["share"], client) == ["g share Empty"])
+        #expect(try await delete(whenPartitionsSay: nil) == 0)
+        #expect(try await list([], client) == [])
+        try await broker.stop()
+    }
+}
