@@ -17,7 +17,7 @@ public final class NamePattern {
     public static let bytesMax = 8_192
 
     /// Numbers that one match may keep: six for each way through the pattern that is still open.
-    private static let workspaceCount = 6_000
+    private static let workspaceCount = 12_000
     /// How often one match may begin anew inside the pattern, as it does to look ahead.
     private static let stepsMax: UInt32 = 500
     /// How deep it may do so.
@@ -31,9 +31,7 @@ public final class NamePattern {
             throw PatternError("it is longer than \(Self.bytesMax) bytes")
         }
         var (error, offset) = (Int32(0), 0)
-        let options =
-            PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_NEVER_UTF | PCRE2_NEVER_UCP
-            | PCRE2_NO_AUTO_POSSESS
+        let options = PCRE2_ANCHORED | PCRE2_NEVER_UTF | PCRE2_NEVER_UCP | PCRE2_NO_AUTO_POSSESS
         guard let code = pcre2_compile_8(text, text.utf8.count, options, &error, &offset, nil)
         else { throw PatternError("\(Self.message(of: error)) at position \(offset)") }
         var references: UInt32 = 0
@@ -79,7 +77,8 @@ public final class NamePattern {
                 Self.workspaceCount
             )
             if outcome >= 0 {
-                found.append(name)
+                // The longest match comes first. PCRE2_ENDANCHORED lets shorter ones through here.
+                if pcre2_get_ovector_pointer_8(result)[1] == name.utf8.count { found.append(name) }
             } else if outcome != PCRE2_ERROR_NOMATCH {
                 throw PatternError("it is too complex: \(Self.message(of: outcome))")
             }
