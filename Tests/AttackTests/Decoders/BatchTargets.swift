@@ -1,9 +1,9 @@
 import Captures
 import Compression
 import KafkaProtocol
+import Model
 import NIOCore
 import RaftLog
-import Model
 import RecordBatch
 
 @testable import BrokerServer

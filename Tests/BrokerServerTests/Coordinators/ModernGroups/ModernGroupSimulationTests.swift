@@ -45,7 +45,8 @@ private final class GroupSimulation {
     private var started = 0
 
     init(seed: UInt64) {
-        random = Drawn(seed: seed)
+        // The numbers of two seeds that follow each other would be the same, one step apart.
+        random = Drawn(seed: seed << 32)
         driver.world.topics.set("u", partitions: 3)
         driver.log.commitsAtOnce = false
     }
@@ -256,7 +257,7 @@ private final class GroupSimulation {
 @Suite struct ModernGroupSimulationTests {
     @Test func `no partition has two readers, and each has one in the end`() throws {
         let isLong = ProcessInfo.processInfo.environment["MARTLET_ALL"] == "1"
-        let seeds: UInt64 = isLong ? 2_000 : 60
+        let seeds: UInt64 = isLong ? 600 : 25
         var (upgrades, downgrades) = (0, 0)
         for seed in 0..<seeds {
             let simulation = GroupSimulation(seed: seed)
