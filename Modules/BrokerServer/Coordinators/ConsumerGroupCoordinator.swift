@@ -28,7 +28,7 @@ final class ConsumerGroupCoordinator {
         var modern = ModernGroupSurroundings()
     }
 
-    /// Removes what a share group has stored in the partitions of some topics, before it is deleted.
+    /// Removes what a share group has stored in the partitions of topics, before it is deleted.
     var removeShareState:
         (_ group: String, _ topics: [TopicID], _ completion: @escaping (KafkaError?) -> Void) ->
             Void = { $2(nil) }

@@ -113,7 +113,7 @@ extension ModernGroup {
         return isWaiting ? max(planning.notBefore, planning.patternsEnd) : planning.notBefore
     }
 
-    /// What new targets are computed from, if it is time for them; `finishAssignment` has to follow.
+    /// What new targets are computed from, if they are due; `finishAssignment` has to follow.
     mutating func beginAssignment(_ context: GroupContext) -> AssignmentTask? {
         guard !members.isEmpty, !planning.isUnderWay else { return nil }
         let isTime = assignmentTime <= context.now.uptime

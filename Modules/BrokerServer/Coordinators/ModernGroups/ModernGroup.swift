@@ -42,7 +42,7 @@ struct ModernMember: Sendable {
 ///
 /// Each input changes the value and adds records; its answer may leave when these are committed.
 /// An assignor computes a target for each member. The members of a share group get theirs at once.
-/// Those of a consumer group move towards it, each with its own heartbeats, while all go on reading.
+/// Those of a consumer group move towards it, each with its heartbeats, while all go on reading.
 ///
 /// - Invariant: in a consumer group a partition is given to a member only while no other member has
 ///   it among its `assigned` or `revoking` ones.

@@ -70,7 +70,7 @@ extension OffsetsPartition {
         }
     }
 
-    /// The group that a heartbeat is for; a first member gets a new one, or the classic one converted.
+    /// The group that a heartbeat is for; its first member makes it, or converts a classic one.
     private func group(
         _ id: String,
         _ kind: ModernGroupKind,
