@@ -182,16 +182,8 @@ public struct BrokerSettings: Equatable, Sendable {
         loginLifetime = reader.loginLifetime()
         stopWait = reader.stopWait()
         log = reader.brokerLogSettings(messageBytesMax: messageBytesMax)
-        catchUpBytesPerSecond = reader.bytes(
-            "catch_up_bytes_per_second",
-            default: 64 << 20,
-            in: (1 << 20)...(16 << 30)
-        )
-        catchUpQueueBytes = reader.bytes(
-            "catch_up_queue_bytes",
-            default: 16 << 20,
-            in: (1 << 20)...(1 << 30)
-        )
+        catchUpBytesPerSecond = reader.catchUpBytesPerSecond()
+        catchUpQueueBytes = reader.catchUpQueueBytes()
         scrubPeriod = reader.hours("scrub_period_hours", default: 7 * 24, in: 0...8_760)
         logLevel = reader.choice("log_level", default: .info)
         guard let id else { return nil }
@@ -207,6 +199,14 @@ extension SettingsReader {
             missing("broker_id", "a number that no other broker of the cluster has")
         }
         return id.map { BrokerID(BrokerID.RawValue($0)) }
+    }
+
+    fileprivate func catchUpBytesPerSecond() -> Int {
+        bytes("catch_up_bytes_per_second", default: 64 << 20, in: (1 << 20)...(16 << 30))
+    }
+
+    fileprivate func catchUpQueueBytes() -> Int {
+        bytes("catch_up_queue_bytes", default: 16 << 20, in: (1 << 20)...(1 << 30))
     }
 
     fileprivate func compactionMemoryBytes() -> Int {

@@ -15,7 +15,8 @@ guard arguments.isEmpty || Array(arguments) == ["--check"] else {
 func generate() throws -> [String: String] {
     let schema = try String(contentsOfFile: "\(module)/Schemas/messages.schema", encoding: .utf8)
     var files: [String: [SchemaMessage]] = [:]
-    for message in try SchemaParser.parse(schema) {
+    let messages = try SchemaParser.parse(schema)
+    for message in messages {
         // A request and its response share a file, as do a record's key and value.
         var name = message.name
         for suffix in ["Request", "Response", "Key", "Value", "Subscription", "Assignment"]
@@ -25,7 +26,9 @@ func generate() throws -> [String: String] {
         }
         files["\(name).swift", default: []].append(message)
     }
-    return files.mapValues { Emitter.swift(for: $0) }
+    var texts = files.mapValues { Emitter.swift(for: $0) }
+    texts["ServedVersions.swift"] = Emitter.versions(of: messages)
+    return texts
 }
 
 do {

@@ -16,37 +16,7 @@ enum TopicHandlers {
             reading: &reader,
             version: request.version
         )
-        var refused: [String: (KafkaError, String)] = [:]
-        var topics: [NewTopic] = []
-        let mayCreateAll = request.access.operations(on: .cluster).contains(.create)
-        for topic in body.topics {
-            guard mayCreateAll || request.allows(.create, .topic(topic.name)) else {
-                refused[topic.name] = (.topicAuthorizationFailed, AccessDenial.message)
-                continue
-            }
-            switch newTopic(topic, broker) {
-            case .success(let new):
-                let target = new.configs[TopicConfig.martletDeadLetterTopic.name]
-                let refusal = request.refusal(ofDeadLetterTopic: target, for: new.name)
-                if let refusal { refused[topic.name] = refusal } else { topics.append(new) }
-            case .failure(let refusal): refused[topic.name] = (refusal.error, refusal.message)
-            }
-        }
-        for (name, count) in Dictionary(grouping: body.topics, by: \.name).mapValues(\.count)
-        where count > 1 && refused[name]?.0 != .topicAuthorizationFailed {
-            refused[name] = (.invalidRequest, "the topic is named more than once")
-            topics.removeAll { $0.name == name }
-        }
-        if !body.validateOnly {
-            // What exists already is refused, and costs nothing.
-            let allowed = request.allowedMutations(topics) {
-                broker.metadata.partitionCount(of: $0.name) == nil ? Int($0.partitions) : 0
-            }
-            for topic in topics[allowed...] {
-                refused[topic.name] = (.throttlingQuotaExceeded, KafkaRequest.mutationRefusal)
-            }
-            topics.removeSubrange(allowed...)
-        }
+        var (topics, refused) = check(body, broker, request)
         guard !topics.isEmpty, let controllers = broker.controllers else {
             return answer(broker, request, body, refused, [:])
         }
@@ -79,6 +49,46 @@ enum TopicHandlers {
                 )
             }
         }
+    }
+
+    /// The topics that the controllers are asked for, and why the others are refused here.
+    private static func check(
+        _ body: CreateTopicsRequest,
+        _ broker: Broker,
+        _ request: KafkaRequest
+    ) -> (topics: [NewTopic], refused: [String: (KafkaError, String)]) {
+        var refused: [String: (KafkaError, String)] = [:]
+        var topics: [NewTopic] = []
+        let mayCreateAll = request.access.operations(on: .cluster).contains(.create)
+        for topic in body.topics {
+            guard mayCreateAll || request.allows(.create, .topic(topic.name)) else {
+                refused[topic.name] = (.topicAuthorizationFailed, AccessDenial.message)
+                continue
+            }
+            switch newTopic(topic, broker) {
+            case .success(let new):
+                let target = new.configs[TopicConfig.martletDeadLetterTopic.name]
+                let refusal = request.refusal(ofDeadLetterTopic: target, for: new.name)
+                if let refusal { refused[topic.name] = refusal } else { topics.append(new) }
+            case .failure(let refusal): refused[topic.name] = (refusal.error, refusal.message)
+            }
+        }
+        for (name, count) in Dictionary(grouping: body.topics, by: \.name).mapValues(\.count)
+        where count > 1 && refused[name]?.0 != .topicAuthorizationFailed {
+            refused[name] = (.invalidRequest, "the topic is named more than once")
+            topics.removeAll { $0.name == name }
+        }
+        if !body.validateOnly {
+            // What exists already is refused, and costs nothing.
+            let allowed = request.allowedMutations(topics) {
+                broker.metadata.partitionCount(of: $0.name) == nil ? Int($0.partitions) : 0
+            }
+            for topic in topics[allowed...] {
+                refused[topic.name] = (.throttlingQuotaExceeded, KafkaRequest.mutationRefusal)
+            }
+            topics.removeSubrange(allowed...)
+        }
+        return (topics, refused)
     }
 
     private struct TopicRefusal: Error {

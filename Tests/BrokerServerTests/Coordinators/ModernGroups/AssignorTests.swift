@@ -41,7 +41,7 @@ import Testing
     @Test func `with any subscriptions each partition has one reader, and no move would be fairer`()
     {
         for seed in 0..<100 as Range<UInt64> {
-            var random = Drawn(seed: seed << 32)
+            var random = Drawn(seed: seed)
             let counts = (0..<4).map { _ in Int32.random(in: 1...12, using: &random) }
             var input = input(partitions: counts, members: Array(repeating: [], count: 6))
             for _ in 0..<3 {

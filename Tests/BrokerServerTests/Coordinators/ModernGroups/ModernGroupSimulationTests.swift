@@ -46,7 +46,7 @@ private final class GroupSimulation {
 
     init(seed: UInt64) {
         // The numbers of two seeds that follow each other would be the same, one step apart.
-        random = Drawn(seed: seed << 32)
+        random = Drawn(seed: seed)
         driver.world.topics.set("u", partitions: 3)
         driver.log.commitsAtOnce = false
     }
