@@ -57,14 +57,22 @@ def read(cluster, messages, due, end):
     return sorted(errors), counts
 
 
-def delays(binaries, home, promise, messages, seconds):
-    """MESSAGES wait at once and are due within SECONDS; in the middle a leader is killed."""
+def mean(cluster, histogram):
+    """The mean of what all brokers have measured; milliseconds."""
+    total, count = (
+        sum(cluster.metric(name, f"{histogram}_seconds_{part}") for name in BROKERS) for part in ("sum", "count")
+    )
+    return 1000 * total / max(count, 1)
+
+
+def delays(binaries, home, promise, messages, wait, seconds):
+    """MESSAGES wait at once, are due from WAIT on for SECONDS; in the middle a leader is killed."""
     with Cluster(binaries, home) as cluster:
         cluster.start()
         cluster.create("later", PARTITIONS, martlet_delay_enable="true")
         before = max(cluster.memory(name)[1] for name in BROKERS)
         begin = now()
-        first = int(begin + 6_000 + messages / 30)
+        first = int(begin + wait * 1000)
 
         def due(number):
             return first + number * STRIDE % messages * seconds * 1000 // messages
@@ -100,7 +108,8 @@ def delays(binaries, home, promise, messages, seconds):
         promise(
             "none comes early, and 99 % are less than 50 ms late at the consumer",
             f"least {errors[0]:.1f} ms, p50 {p50:.1f}, p99 {p99:.1f}, p99.9 {p999:.1f}, "
-            f"most {errors[-1]:.0f}",
+            f"most {errors[-1]:.0f}; at the brokers {mean(cluster, 'delay_lateness'):.1f} ms on average, "
+            f"of which a commit takes {mean(cluster, 'raft_commit_duration'):.1f}",
             errors[0] >= 0 and p99 < 50,
         )
         after = max(cluster.memory(name)[1] for name in BROKERS)

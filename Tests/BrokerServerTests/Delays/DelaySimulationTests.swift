@@ -28,6 +28,7 @@ private final class DelaySimulation: SimulatedCluster {
     private var sequence: Int32 = 0
     private var offsets: [String: Int64] = [:]
     private var isWriting = true
+    private var cutsUntil: UInt64 = 0
 
     /// What all brokers take for the time; Unix milliseconds.
     private var clock: Int64 { 1_800_000_000_000 + Int64(now / 1_000) }
@@ -44,8 +45,19 @@ private final class DelaySimulation: SimulatedCluster {
         broker.shard.inspector = RecordInspector(eventLoop: broker.eventLoop, executor: AtOnce())
     }
 
-    // So a leader may fall between a note and its batch.
-    override func cutsAppend() -> Bool { isStormy && random.oneIn(3) }
+    /// Now and then the followers get a note without its batch, and their leader falls.
+    override func cutsAppend() -> Bool {
+        if now < cutsUntil { return true }
+        guard isStormy, random.oneIn(12) else { return false }
+        cutsUntil = now + 1_000
+        after(50) { [unowned self] in
+            for host in hosts
+            where host.broker?.shard.table.partition("t", 0)?.isConfirmedLeader == true {
+                fall(host, .nothing, for: 600_000)
+            }
+        }
+        return true
+    }
 
     /// Runs a storm and a calm; returns the first broken promise.
     func run() throws -> String? {

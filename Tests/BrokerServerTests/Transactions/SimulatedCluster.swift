@@ -241,7 +241,7 @@ extension SimulatedCluster {
         beat(host, life: host.life)
     }
 
-    private func fall(_ host: SimulatedBroker, _ loss: MemoryFiles.Loss, for length: UInt64) {
+    func fall(_ host: SimulatedBroker, _ loss: MemoryFiles.Loss, for length: UInt64) {
         guard host.broker != nil else { return }
         host.end(loss)
         for other in hosts where other !== host {
