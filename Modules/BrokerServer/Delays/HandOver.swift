@@ -32,7 +32,7 @@ final class HandOver {
     /// What a record may have in a batch beside its stored bytes.
     private static let recordBytesMore = 48
     /// Between two batches, unless the first was full: so that few carry many messages.
-    private static let gatheringMilliseconds: Int64 = 4
+    private static let gatheringMilliseconds: Int64 = 8
     private static let pauses: (first: Int64, last: Int64) = (50, 5_000)
 
     init(_ kind: HeldMessage.Kind, _ leader: DelayLeader) {
