@@ -182,7 +182,9 @@ final class ConsumerGroupCoordinator {
 
     /// An id for a new member: what it calls itself, and something unique.
     func freshMemberID(_ name: String) -> String {
-        "\(name.prefix(64))-\(UniqueID(using: &random))"
+        // One character can have any number of bytes, but one scalar has four at most.
+        let start = String(String.UnicodeScalarView(name.unicodeScalars.prefix(64)))
+        return "\(start)-\(UniqueID(using: &random))"
     }
 }
 

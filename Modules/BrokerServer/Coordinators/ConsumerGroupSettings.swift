@@ -53,7 +53,7 @@ public struct ConsumerGroupSettings: Sendable {
     var patternsMax = 100
     /// Processor time for comparing one pattern with all topics; 2 s.
     var patternTimeMax: TimeAmount = .seconds(2)
-    /// Topics that a pattern may match; 10,000.
+    /// Topics that a pattern may match, and that the members of a group may name; 10,000.
     var groupTopicsMax = 10_000
     /// Topics that the patterns of a group may match, counted for each member; 4,000,000.
     var matchesMax = 4_000_000

@@ -223,7 +223,7 @@ extension OffsetsPartition {
         }
         if groups[id] == nil {
             guard request.memberID.isEmpty else { return refuse(.unknownMemberID) }
-            guard groups.count + modern.count < settings.groupsMax else {
+            guard hasRoomForGroup(of: .consumer) else {
                 return refuse(.groupMaxSizeReached)
             }
         }

@@ -65,7 +65,7 @@ extension OffsetsPartition {
     ) {
         if let error = unavailable(for: id) { return completion(error) }
         if modern[id] == nil, !adding.isEmpty, !hasOffsetsOrClassicGroup(id) {
-            guard groups.count + modern.count < settings.groupsMax else {
+            guard hasRoomForGroup(of: .share) else {
                 return completion(.groupMaxSizeReached)
             }
             modern[id] = LiveModernGroup(ModernGroup(id: id, kind: .share, settings: settings))

@@ -25,6 +25,9 @@ extension ModernGroup {
         }
         var member = members[oldID] ?? newMember()
         if oldID != memberID {
+            // The holder of the instance id may still read. The client asks again until the holder
+            // has left or its session has ended.
+            guard member.isClassic || member.isAway else { throw .coordinatorLoadInProgress }
             member.comeBack()
         } else if members[memberID] != nil {
             guard member.isClassic, member.subscription.instanceID == request.instanceID else {

@@ -51,7 +51,10 @@ struct AssignmentTask: Sendable {
     let topics: [GroupTopic]
 
     /// Roughly how many things have to be looked at.
-    var size: Int { topics.reduce(members.count) { $0 + members.count + Int($1.partitionCount) } }
+    var size: Int {
+        let names = members.values.reduce(members.count) { $0 + $1.subscription.topics.count }
+        return topics.reduce(names) { $0 + members.count + Int($1.partitionCount) }
+    }
 
     /// Computes the targets.
     func run() -> Outcome {
@@ -118,7 +121,8 @@ extension ModernGroup {
         guard !members.isEmpty, !planning.isUnderWay else { return nil }
         let isTime = assignmentTime <= context.now.uptime
         if planning.isDue ? isTime : planning.version != context.topics.version {
-            let topics = topicsInUse.sorted().compactMap { context.topics.groupTopic(named: $0) }
+            let topics = topicsInUse.compactMap { context.topics.groupTopic(named: $0) }
+                .sorted { $0.name < $1.name }
             if topics != planning.topics || planning.version == nil { planning.isDue = true }
             (planning.topics, planning.version) = (topics, context.topics.version)
         }

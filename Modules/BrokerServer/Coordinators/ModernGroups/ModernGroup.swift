@@ -184,6 +184,10 @@ extension ModernGroup {
             else { return false }
         }
         guard old != nil || members.count < settings.membersMax else { return false }
+        let newNames = subscription.topics.count { namedTopics[$0] == nil }
+        guard newNames == 0 || namedTopics.count + newNames <= settings.groupTopicsMax else {
+            return false
+        }
         let freed = old.map { bytes(of: $0.subscription, oldID) } ?? 0
         return byteCount - freed + bytes(of: subscription, memberID) <= settings.modernGroupBytesMax
     }
@@ -201,6 +205,9 @@ extension ModernGroup {
             records.append(.subscription(member: memberID, member.subscription))
             count(member.subscription, of: memberID, 1)
             if let old { count(old.subscription, of: memberID, -1) }
+            if let instance = old?.subscription.instanceID, instances[instance] == memberID {
+                instances[instance] = nil
+            }
             if let instance = member.subscription.instanceID { instances[instance] = memberID }
         }
         let (isRetargeted, isReassigned) = (

@@ -88,10 +88,20 @@ extension OffsetsPartition {
             if classic.state == .stable {
                 return LiveModernGroup(try ModernGroup(upgrading: classic, context))
             }
-        } else if groups.count + modern.count >= settings.groupsMax {
+        } else if !hasRoomForGroup(of: kind) {
             throw GroupRefusal(.groupMaxSizeReached, "The coordinator has too many groups.")
         }
         return LiveModernGroup(ModernGroup(id: id, kind: kind, settings: settings))
+    }
+
+    /// Whether another group may be made.
+    ///
+    /// Share groups never expire, so they get half of the room at most.
+    func hasRoomForGroup(of kind: ModernGroupKind) -> Bool {
+        guard groups.count + modern.count < settings.groupsMax else { return false }
+        let half = settings.groupsMax / 2
+        return kind != .share || modern.count < half
+            || modern.values.count { $0.group.kind == .share } < half
     }
 
     /// Whether a name is used by anything but a `ModernGroup`.

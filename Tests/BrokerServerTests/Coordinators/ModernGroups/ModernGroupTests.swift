@@ -119,6 +119,39 @@ import Testing
         #expect(Driver { $0.groupsMax = 0 }.error(Driver.joining("a")) == .groupMaxSizeReached)
     }
 
+    @Test func `a classic member does not take the place of a static one that may still read`()
+        throws
+    {
+        try driver.answer(Driver.joining("a", instance: "one"))
+        var request = driver.joinRequest("")
+        request.instanceID = "one"
+        #expect(driver.join(request)?.error == .coordinatorLoadInProgress)
+        #expect(driver.assigned("a") == all)
+        try driver.answer(MemberHeartbeat(memberID: "a", epoch: -2, instanceID: "one"))
+        #expect(try #require(driver.join(request)).error == nil)
+    }
+
+    @Test func `an instance id is free when its member comes back without it`() throws {
+        try driver.answer(Driver.joining("a", instance: "one"))
+        try driver.answer(MemberHeartbeat(memberID: "a", epoch: -2, instanceID: "one"))
+        try driver.answer(Driver.joining("a"))
+        #expect(driver.error(Driver.joining("b", instance: "one")) == nil)
+    }
+
+    @Test func `the names of topics that do not exist are limited, too`() throws {
+        let driver = Driver { $0.groupTopicsMax = 3 }
+        try driver.answer(Driver.joining("a", topics: ["t", "x"]))
+        #expect(driver.error(Driver.joining("b", topics: ["y", "z"])) == .groupMaxSizeReached)
+        #expect(driver.error(Driver.joining("b", topics: ["t", "x", "y"])) == nil)
+    }
+
+    @Test func `share groups leave room for other groups`() {
+        let driver = Driver { $0.groupsMax = 2 }
+        driver.table.heartbeat("first", .share, Driver.joining("a")) { _ in }
+        #expect(driver.error(Driver.joining("a"), .share) == .groupMaxSizeReached)
+        #expect(driver.error(Driver.joining("a")) == nil)
+    }
+
     @Test func `members that start together cause few changes`() throws {
         let driver = Driver { $0.assignmentInterval = .milliseconds(500) }
         for name in ["a", "b", "c", "d"] { try driver.answer(Driver.joining(name)) }
