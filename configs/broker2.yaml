@@ -98,8 +98,8 @@ console:
   # Visitors may write messages although authorization is off. Where it is on, the right to write to the
   # topic decides. default: false
   produce: false
-  # The listener for Kafka clients that it connects to: client, or one of client_listeners without
-  # tls: mutual. auto is the first one with sasl, or else the first one. default: auto
+  # The listener for Kafka clients that it connects to: client, or one of client_listeners that wants
+  # no certificates. auto is the first one with sasl, or else the first one. default: auto
   listener: auto
   # The authorities that have signed the brokers' certificates, if that listener speaks TLS.
   # default: tls.client_ca

@@ -37,7 +37,7 @@ struct ApiRoute: Sendable {
             )
         },
         view("topic", ["name", "offset", "limit"]) { viewer, request in
-            try await viewer.topic(request.required("name"), rows: request.rows)
+            try await viewer.topic(request.topic("name"), rows: request.rows)
         },
         view("groups", ["matching", "order", "offset", "limit"]) { viewer, request in
             try await viewer.groups(

@@ -101,6 +101,17 @@ struct PageRequest: Sendable {
         return text
     }
 
+    /// The name of a topic.
+    func topic(_ name: String) throws(PageFailure) -> String { try Self.topicName(required(name)) }
+
+    /// Keeps what no topic is called from the client, which would remember it.
+    static func topicName(_ text: String) throws(PageFailure) -> String {
+        guard TopicName(text) != nil else {
+            throw PageFailure(404, "'\(String(text.unicodeScalars.prefix(100)))' is no topic name")
+        }
+        return text
+    }
+
     /// A number that is not negative.
     func number<Number: FixedWidthInteger>(_ name: String) throws(PageFailure) -> Number? {
         guard let text = query[name] else { return nil }

@@ -36,6 +36,7 @@ actor Sessions {
         let start = ContinuousClock.now
         var lastUse = ContinuousClock.now
         var link: ClusterLink?
+        var useCount = 0
     }
 
     /// The most sessions; a further one takes the place of one of the user who has the most.
@@ -44,6 +45,8 @@ actor Sessions {
     private static let linkTime = Duration.seconds(30)
     /// After so long without a request, the session ends and its password is forgotten.
     private static let idleTime = Duration.seconds(30 * 60)
+    /// A client remembers every name that it was asked for: it is replaced after so many requests.
+    private static let usesMax = 5_000
     private static let lifetime = Duration.seconds(12 * 3_600)
 
     private let options: PageOptions
@@ -87,6 +90,12 @@ actor Sessions {
     func link(of visitor: Visitor) throws -> ClusterLink {
         if visitor.login == nil, sessions[visitor.key] == nil { add(Session(visitor: visitor)) }
         guard var session = sessions[visitor.key] else { throw PageFailure(401, "log in first") }
+        session.useCount += 1
+        if session.useCount.isMultiple(of: Self.usesMax) {
+            sessions[visitor.key]?.link = nil
+            // Requests that are under way still need it.
+            close(session.link.take(), after: Self.linkTime)
+        }
         let link = try session.link ?? makeLink(visitor.login)
         (session.link, session.lastUse) = (link, .now)
         sessions[visitor.key] = session
@@ -192,7 +201,11 @@ actor Sessions {
         return isSweeping
     }
 
-    private func close(_ link: ClusterLink?) {
-        if let link { Task { await link.client.close() } }
+    private func close(_ link: ClusterLink?, after pause: Duration = .zero) {
+        guard let link else { return }
+        Task {
+            try? await Task.sleep(for: pause)
+            await link.client.close()
+        }
     }
 }

@@ -34,8 +34,8 @@ def browser(binaries, home, promise, partitions):
         # Visitors of broker 2 log in.
         cluster.change("^  listener: auto", "  listener: client", "broker1", "broker3")
         for number, name in enumerate(BROKERS):
-            login = f"  login:\n    address: 127.0.0.1:{29292 + number}\n    sasl: [SCRAM-SHA-512]"
-            cluster.change("^# client_listeners:", f"client_listeners:\n{login}", name)
+            listener = f"  login:\n    address: 127.0.0.1:{29292 + number}\n    sasl: [SCRAM-SHA-512]"
+            cluster.change("^# client_listeners:", f"client_listeners:\n{listener}", name)
         cluster.start()
         chromium.open(page(), "All is well", "No topics to show yet")
         cluster.create("orders", 3)

@@ -18,7 +18,7 @@ struct MessageDownload {
         guard let partition: Int32 = try request.number("partition"),
             let offset: Int64 = try request.number("offset")
         else { throw PageFailure(400, "partition or offset is missing") }
-        name = PartitionName(try request.required("topic"), partition)
+        name = PartitionName(try request.topic("topic"), partition)
         self.offset = offset
         part = try request.choice("part", default: .value)
     }

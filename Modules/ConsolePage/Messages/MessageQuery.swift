@@ -43,7 +43,7 @@ struct MessageQuery {
     private let limit: Int
 
     init(_ request: PageRequest) throws(PageFailure) {
-        topic = try request.required("topic")
+        topic = try request.topic("topic")
         partition = try request.number("partition")
         order = try request.choice("order", default: .newest)
         offset = try request.number("offset")

@@ -27,6 +27,7 @@ struct NewMessage: Decodable {
 
     /// Writes it with `acks=all` to a topic that exists.
     func write(with client: ClusterClient) async throws -> Place {
+        let topic = try PageRequest.topicName(topic)
         let count = Int32(clamping: try await client.describe(topic: topic).partitions.count)
         guard count > 0, (0..<count).contains(partition ?? 0) else {
             throw KafkaClientError.unknownPartition(topic: topic, partition: partition ?? 0)

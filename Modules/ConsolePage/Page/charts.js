@@ -126,7 +126,7 @@ export function logPicture(log, pins, longest) {
     .filter((other) => Math.abs(share(other.offset) - share(pin.offset)) < 1).length;
   return h("div.log", { role: "img", "aria-label": words, title: words },
     h("i.trimmed", { class: start > 0 ? null : "none" }),
-    h("div.stretch", { style: `width: ${Math.max(22, 100 * (end - start) / (longest || 1))}%` },
+    h("div.stretch", { style: `flex: ${Math.max(0.22, (end - start) / (longest || 1))} 0 0` },
       h("div.kept", { class: end > start ? null : "none" },
         log.committed != null && h("i.unread", { style: `left: ${share(read)}%` }),
         stable < end && h("i.open", { style: `left: min(${share(stable)}%, 100% - 6px)` }),

@@ -49,6 +49,7 @@ ip link set lo up
 rm -f /etc/dpkg/dpkg.cfg.d/docker
 
 section "install"
+begin=$SECONDS
 t "apt installs it" apt install "$old"
 eq "both daemons run" "$(states)" "active active"
 eq "both are enabled" "$(systemctl is-enabled brokerd controllerd | xargs)" "enabled enabled"
@@ -67,6 +68,19 @@ for page in man8/brokerd.8 man8/controllerd.8 man1/martlet-topic.1 man5/martlet.
 done
 t "completion is there" test -s /usr/share/bash-completion/completions/martlet
 t "dpkg finds every file as it was shipped" dpkg --verify martlet
+
+section "the first lines of the README"
+page() {
+    perl -MIO::Socket::INET -e '
+        my $s = IO::Socket::INET->new("127.0.0.1:9644") or die;
+        print $s "GET $ARGV[0] HTTP/1.0\r\nHost: 127.0.0.1:9644\r\n\r\n"; print <$s>' "$1"
+}
+t "a topic is made" martlet topic create hello
+t "a message is written" sh -c "echo 'my first message' | martlet produce hello"
+has "the page is there" "$(page /)" "Broker 1 serves"
+has "and has the message" "$(page '/api/v1/messages?topic=hello')" "my first message"
+t "$((SECONDS - begin)) s after apt began" test $((SECONDS - begin)) -lt 120
+t "the topic is deleted" martlet topic delete hello --yes
 
 section "upgrade under load"
 t "a topic is made" martlet topic create orders --partitions 3 --replication-factor 1
