@@ -378,7 +378,12 @@ final class PartitionQueue {
                 }
                 pump()
             case .failure(let error):
-                expire(reason: error)
+                // Who may write to no topic gets no identity, however often it asks.
+                if case .refused(.clusterAuthorizationFailed, _) = error {
+                    refuseWaiting(error)
+                } else {
+                    expire(reason: error)
+                }
                 pause { [self] in pump() }
             }
         }
