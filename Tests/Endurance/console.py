@@ -214,13 +214,18 @@ def console(binaries, home, promise, seconds, partitions):
         chromium.devtools("Network.enable")
         chromium.devtools("Network.setCacheDisabled", cacheDisabled=True)
         paint = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime"
-        paints = []
+        paints, plain = [], []
         for _ in range(5):
+            # What the browser needs for one line of text says how busy the machine is.
+            chromium.open("about:blank")
+            chromium.open(f"http://127.0.0.1:{HTTP['broker1']}/health", "healthy")
+            plain.append(until("it is painted", lambda: chromium.value(paint))[0])
             chromium.open("about:blank")
             chromium.open(page(), "All is well")
             paints.append(until("it is painted", lambda: chromium.value(paint))[0])
         text = ", ".join(f"{one:.0f}" for one in paints)
-        promise("first paint below 200 ms, nothing cached", f"{text} ms", median(paints) < 200)
+        text += f" ms; /health takes {median(plain):.0f} ms"
+        promise("first paint below 200 ms, nothing cached", text, median(paints) < 200)
         for name, parameters, text in [
             ("overview", {}, "All is well"),
             ("topic", {"name": "orders"}, "The log of each"),
