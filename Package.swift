@@ -361,7 +361,7 @@ let testTargets: [Target] = [
     tests("Wording"),
     tests("ActivityLog", ["Disk", "Systemd", logging]),
     tests("ClusterView", ["ActivityLog", "KafkaClient", "KafkaProtocol", "Model", "Systemd"]),
-    tests("TopVerb", ["ClusterView"]),
+    tests("TopVerb", ["ClusterView", "KafkaClient"]),
     tests("Disk"),
     tests("CheckBack", ["Model", "Settings"]),
     tests("Backup", ["Model", "Disk", "RecordBatch"]),
@@ -468,7 +468,7 @@ let testTargets: [Target] = [
 let decoders: [Target.Dependency] = [
     "Captures", "Model", "Raft", "RecordBatch", "Metadata", "KafkaProtocol", "InterBrokerProtocol",
     "Systemd", "Disk", "Compression", "Settings", "RaftLog", "KafkaClient", "JournalHistory",
-    "RaftHost", "RaftTransport", "BrokerServer", "Controller", "Security", nioCore,
+    "RaftHost", "RaftTransport", "BrokerServer", "Controller", "Security", "ActivityLog", nioCore,
 ]
 
 /// Tests that drive real daemons and clients; they need MARTLET_SLOW=1.

@@ -49,7 +49,8 @@ struct GroupState: Sendable {
             coordinator: listed.coordinator,
             members: members?.count,
             topics: Array(Set(names.map(\.topic)).sorted().prefix(10)),
-            lag: lags.isEmpty ? nil : lags.reduce(0, &+),
+            // A part of the sum would look as if the group had caught up.
+            lag: lags.isEmpty || lags.count < positions.count ? nil : lags.reduce(0, &+),
             warning: warning
         )
     }

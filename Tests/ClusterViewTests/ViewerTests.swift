@@ -40,6 +40,8 @@ import Testing
         #expect(state.summary.lag == 60)
         #expect(state.summary.warning?.contains("30 records") == true)
         #expect(state.reading("other") == nil)
+        state.positions[PartitionName("leaderless", 0)] = 3
+        #expect(state.summary.lag == nil && state.reading("t")?.summary.lag == 60)
     }
 
     @Test func `records near their end threaten only who has not read them`() {

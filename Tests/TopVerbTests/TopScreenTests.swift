@@ -76,12 +76,26 @@ import Testing
         #expect(Look(hasBlocks: false).sparkline([0, 1], width: 3) == " _#")
     }
 
-    @Test func `keys switch, sort and scroll within the list`() {
+    @Test func `keys switch, sort, move within the list and open a row`() {
         var state = state(.overview, 80, 24)
-        for key in TopKey.keys(in: Array("\ts\u{1b}[3~\u{1b}[Bjk?".utf8)) { state.press(key) }
+        func press(_ text: String) {
+            for key in TopKey.keys(in: Array(text.utf8)) { state.press(key) }
+        }
+        press("\ts\u{1b}[3~\u{1b}[Bjk?")
         #expect(state.view == .topics && state.topicOrder == .size)
-        #expect(state.question.rows.offset == 1)
-        for key in TopKey.keys(in: Array("3jj".utf8)) { state.press(key) }
-        #expect(state.view == .groups && state.scroll == 0)
+        #expect(state.cursor == 1 && state.question.rows.offset == 0)
+        press("\u{1b}[6~")
+        #expect(state.question.rows.offset == 13)
+        press("3jjt\n")
+        #expect(state.opened == Self.hostile && state.question.span == .hour)
+        press("\n")
+        #expect(state.view == .groups && state.opened == nil)
+    }
+
+    @Test func `the picture of a log shows groups, and what an open transaction holds back`() {
+        var partition = PartitionDetail(id: 0, replicas: [], inSync: [])
+        (partition.logStart, partition.lastStable, partition.highWatermark) = (100, 175, 190)
+        let marks: [(Int64, Character)] = [(135, "A"), (5, "B"), (.max, "C")]
+        #expect(TopScreen.log(partition, marks, width: 10) == "B==A===??C")
     }
 }

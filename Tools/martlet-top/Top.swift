@@ -12,15 +12,25 @@ struct Top: ToolCommand {
         abstract: "Shows live how the cluster is: brokers, topics, groups, rates, lag.",
         usage: "martlet top [<option> ...]",
         discussion: """
-            Keys: 1 overview, 2 topics, 3 groups, 4 events, Tab the next of them; s sorts by \
-            another column; arrows, j, k, PageUp and PageDown scroll; q ends. The charts show up \
-            to ten minutes, the newest on the right. Where the output is no terminal, one picture \
-            is printed, as with --once. NO_COLOR switches colours off.
+            Keys: 1 overview, 2 topics, 3 groups, 4 events, Tab the next of them; arrows, j, k, \
+            PageUp and PageDown move; Enter opens a topic or group, and goes back; s sorts by \
+            another column; t lets the charts show the last minutes, an hour or a day; q ends. \
+            Where the output is no terminal, one picture is printed, as with --once. NO_COLOR \
+            switches colours off.
             """
     )
 
     @Option(help: "What to begin with.")
     var view = TopView.overview
+
+    @Option(help: ArgumentHelp("Begin with one topic.", valueName: "name"))
+    var topic: String?
+
+    @Option(help: ArgumentHelp("Begin with one group.", valueName: "name"))
+    var group: String?
+
+    @Option(help: "How far the charts go back.")
+    var span = ChartSpan.minutes
 
     @Option(help: ArgumentHelp("How long a picture stays.", valueName: "seconds"))
     var interval = 2.0
@@ -33,6 +43,9 @@ struct Top: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
+        guard [topic != nil, group != nil, view != .overview].count(where: \.self) <= 1 else {
+            throw ValidationError("--view, --topic and --group exclude each other")
+        }
         guard (0.5...3_600).contains(interval) else {
             throw ValidationError("--interval must be from 0.5 to 3600")
         }
@@ -46,12 +59,15 @@ struct Top: ToolCommand {
         } _: { client in
             let viewer = ClusterViewer(client)
             let isLive = !once && !output.json && RawTerminal.isThere
-            var state = TopState(view: view)
+            var state = TopState(view: topic != nil ? .topics : group != nil ? .groups : view)
+            (state.opened, state.span) = (topic ?? group, span)
             state.size = isLive ? RawTerminal.size : (RawTerminal.size.columns, nil)
             // What fails at the start is told as by every verb.
-            state.take(.success(try await TopData.read(viewer, for: state.question)))
+            let data = try await TopData.read(viewer, for: state.question)
+            if let error = data.error, !isLive || state.opened != nil { throw error }
+            state.take(.success(data))
             if isLive { return await live(viewer, state) }
-            if output.isJSON(cluster) { return try Terminal.put(json: state.data) }
+            if output.isJSON(cluster) { return try Terminal.put(json: data) }
             let lines = TopScreen(state, look: .ofOutput).lines
             Terminal.put(lines.joined(separator: "\n") + "\n")
         }
@@ -101,3 +117,4 @@ struct Top: ToolCommand {
 }
 
 extension TopView: ExpressibleByArgument {}
+extension ChartSpan: ExpressibleByArgument {}

@@ -28,8 +28,8 @@ struct TopScreen {
     private var keys: TextLine {
         TopView.allCases.enumerated().flatMap { place, view -> TextLine in
             let name = "\(place + 1) \(view)"
-            return [view == state.view ? Piece("[\(name)]", .chosen) : " \(name) ", " "]
-        } + [Piece(" s sort  j k scroll  q quit", .faint)]
+            return [view == state.view ? Piece("[\(name)]", .chosen) : " \(name) "]
+        } + [Piece(" Enter open  s sort  t time  q quit", .faint)]
     }
 
     // MARK: What every view shows
@@ -44,15 +44,13 @@ struct TopScreen {
         let styles: [String: Piece.Style] = [
             "healthy": .good, "degraded": .doubtful, "unknown": .faint,
         ]
-        var lines: [TextLine] = [
-            [
-                Piece(clock + "  ", .faint),
-                Piece(judgement.verdict, styles[judgement.state] ?? .bad),
-            ]
-        ]
+        let style = styles[judgement.state] ?? .bad
+        var lines = Self.wrap(judgement.verdict, columns - 10).prefix(2).enumerated().map {
+            [$0 == 0 ? Piece(clock + "  ", .faint) : .blanks(10), Piece($1, style)]
+        }
         let shown = state.size.rows.map { state.view == .overview ? $0 / 12 : 0 } ?? 50
         for finding in judgement.findings.prefix(shown) {
-            lines.append(["  ", Piece(finding.what, .bold)])
+            lines += Self.wrap(finding.what, columns - 2).map { ["  ", Piece($0, .bold)] }
             lines += Self.wrap("do: " + finding.advice, columns - 4).map { ["    ", Piece($0)] }
         }
         if shown > 0, judgement.findingCount > shown {
@@ -67,37 +65,67 @@ struct TopScreen {
     }
 
     private func charts(_ data: TopData) -> [TextLine] {
-        guard let history = data.history, let rates = data.overview.rates else { return [] }
-        let latency = data.overview.latency
-        let rows = [
-            (
-                "in", "\(Self.rate(rates.bytesIn))/s", "\(Self.number(rates.recordsIn)) records/s",
-                "bytes_in"
-            ),
-            ("out", "\(Self.rate(rates.bytesOut))/s", "", "bytes_out"),
-            (
-                "p99", Self.time(latency?.p99Milliseconds),
-                latency.map { "median \(Self.time($0.medianMilliseconds))" } ?? "", "latency_p99"
-            ),
-        ]
-        return rows.map { name, value, more, series -> TextLine in
+        guard let history = data.history else { return [] }
+        func line(_ name: String, _ value: String, _ series: String, _ more: String = "")
+            -> TextLine
+        {
             let values = history.series.first { $0.name == series }?.values ?? []
             return [
                 Piece(name, .faint), .blanks(15 - name.count - value.count), Piece(value, .bold),
                 "  ",
-                Piece(look.sparkline(values, width: min(300, max(10, columns - 37))), .chart),
-                "  \(more)",
+                chart(overSpan: values, width: min(300, max(10, columns - 37))), "  \(more)",
             ]
-        } + [[]]
+        }
+        let span = state.span == .minutes ? "" : "the last \(state.span)"
+        if let group = data.group {
+            return [line("lag", Self.count(group.summary.lag), "lag", span), []]
+        }
+        guard let rates = data.topic == nil ? data.overview.rates : data.topic?.summary.rates
+        else { return [] }
+        let records = "\(Self.number(rates.recordsIn)) records/s"
+        let lines = [
+            line("in", "\(Self.rate(rates.bytesIn))/s", "bytes_in", records),
+            line("out", "\(Self.rate(rates.bytesOut))/s", "bytes_out", span),
+        ]
+        if let topic = data.topic {
+            let size = Self.rate(topic.summary.bytes.map(Double.init))
+            return lines + [line("size", size, "log_bytes"), []]
+        }
+        let latency = data.overview.latency
+        let median = latency.map { "median \(Self.time($0.medianMilliseconds))" } ?? ""
+        return lines + [
+            line("p99", Self.time(latency?.p99Milliseconds), "latency_p99", median), [],
+        ]
+    }
+
+    /// The last minutes as far as they fit; of an hour or a day all, each column their average.
+    func chart(overSpan values: [Double?], width: Int) -> Piece {
+        guard state.span != .minutes, values.count > width else {
+            return Piece(look.sparkline(values, width: width), .chart)
+        }
+        let averages = (0..<width).map { column -> Double? in
+            let part = values[column * values.count / width..<(column + 1) * values.count / width]
+            let known = part.compactMap(\.self)
+            return known.isEmpty ? nil : known.reduce(0, +) / Double(known.count)
+        }
+        return Piece(look.sparkline(averages, width: width), .chart)
+    }
+
+    /// The name of a row, marked if Enter would open it.
+    private func name(_ text: String, row: Int) -> Piece {
+        guard state.view != .overview, state.size.rows != nil else { return Piece(text) }
+        return row == state.cursor ? Piece("> " + text, .chosen) : Piece("  " + text)
     }
 
     // MARK: Views
 
     private func body(_ data: TopData, room: Int) -> [TextLine] {
-        let failure: [TextLine] = [
-            [Piece(data.failure ?? "...", data.failure == nil ? .faint : .bad)]
-        ]
+        let failure = [[data.error.map { Piece("\($0)", .bad) } ?? Piece("...", .faint)]]
         switch state.view {
+        case .topics where state.opened != nil:
+            return data.topic.map { topic($0, room: room) } ?? failure
+        case .groups where state.opened != nil:
+            return data.group.map { group($0, data.history, room: room) } ?? failure
         case .topics: return data.topics.map { topics($0, room: room) } ?? failure
         case .groups: return data.groups.map { groups($0, room: room) } ?? failure
         case .events: return data.timeline.map { events($0, room: room) } ?? failure
@@ -156,14 +184,15 @@ struct TopScreen {
         ]
         var grid = Grid(heads: ["topic", ">parts", ">size", ">rec/s", ">in/s", ">out/s", "", ""])
         grid.sortedBy = heads[state.topicOrder]
-        grid.rows = topics.rows.map { topic in
+        grid.rows = topics.rows.enumerated().map { place, topic in
             let remark =
                 topic.withoutLeader > 0
                 ? Piece("\(topic.withoutLeader) without leader", .bad)
                 : topic.underReplicated > 0
                     ? Piece("\(topic.underReplicated) lack a copy", .doubtful) : ""
             return [
-                Piece(topic.name), Piece(Words.grouped(topic.partitions)),
+                name(topic.name, row: topics.offset + place),
+                Piece(Words.grouped(topic.partitions)),
                 Piece(Self.rate(topic.bytes.map(Double.init))),
                 Piece(Self.number(topic.rates?.recordsIn)), Piece(Self.rate(topic.rates?.bytesIn)),
                 Piece(Self.rate(topic.rates?.bytesOut)), chart(topic.recentBytesIn), remark,
@@ -176,12 +205,12 @@ struct TopScreen {
         guard groups.total > 0 else { return [[Piece("no groups", .faint)]] }
         var grid = Grid(heads: ["group", "kind", "state", ">members", ">lag", "", "reads"])
         grid.sortedBy = state.groupOrder == .name ? "group" : state.groupOrder.rawValue
-        grid.rows = groups.rows.map { group in
+        grid.rows = groups.rows.enumerated().map { place, group in
             [
-                Piece(group.name), Piece(group.kind), Piece(group.state),
+                name(group.name, row: groups.offset + place), Piece(group.kind), Piece(group.state),
                 Piece(group.members.map(Words.grouped) ?? "-"),
                 Piece(
-                    group.lag.map { Words.grouped(Int($0)) } ?? "-",
+                    Self.count(group.lag),
                     group.warning == nil ? .plain : .bad
                 ),
                 chart(state.lags[group.name] ?? []),
@@ -196,7 +225,7 @@ struct TopScreen {
     }
 
     /// As many rows as there is room for, and how many are left out.
-    private func fit(_ grid: Grid, _ total: Int, _ room: Int) -> [TextLine] {
+    func fit(_ grid: Grid, _ total: Int, _ room: Int) -> [TextLine] {
         guard total > min(grid.rows.count, room - 1) else { return grid.lines(columns: columns) }
         var grid = grid
         grid.rows = Array(grid.rows.prefix(max(0, room - 2)))
@@ -226,7 +255,9 @@ struct TopScreen {
 
     // MARK: Words
 
-    private static func rate(_ bytes: Double?) -> String {
+    static func count(_ count: Int64?) -> String { count.map { Words.grouped(Int($0)) } ?? "-" }
+
+    static func rate(_ bytes: Double?) -> String {
         bytes.flatMap { Int(exactly: $0.rounded()) }.map(Words.bytes) ?? "-"
     }
 
@@ -239,7 +270,7 @@ struct TopScreen {
         milliseconds.map { "\(Words.fixed($0, $0 < 10 ? 1 : 0)) ms" } ?? "-"
     }
 
-    private static func wrap(_ text: String, _ columns: Int) -> [String] {
+    static func wrap(_ text: String, _ columns: Int) -> [String] {
         var lines: [String] = []
         for word in text.split(separator: " ") {
             if let last = lines.last, last.count + 1 + word.count <= columns {

@@ -6,9 +6,18 @@ enum TopView: String, CaseIterable, Sendable {
     case overview, topics, groups, events
 }
 
+/// How far the charts go back.
+enum ChartSpan: String, CaseIterable, Sendable {
+    case minutes, hour, day
+
+    var history: HistorySpan { HistorySpan(rawValue: rawValue) ?? .minutes }
+}
+
 /// What a picture needs of the cluster.
 struct TopQuestion: Equatable, Sendable {
     var view: TopView
+    var opened: String?
+    var span: ChartSpan
     var topicOrder: TopicOrder
     var groupOrder: GroupOrder
     var rows: RowRange
@@ -17,13 +26,17 @@ struct TopQuestion: Equatable, Sendable {
 /// What a picture shows, and what `--json` prints; the names of the fields are an interface.
 struct TopData: Encodable, Sendable {
     var overview: Overview
-    /// Left out for a user who may not describe the cluster.
+    /// Of the topic or group that is open, else of the cluster if the user may describe that.
     var history: History?
     var topics: Listing<TopicSummary>?
     var groups: Listing<GroupSummary>?
+    var topic: TopicDetail?
+    var group: GroupDetail?
     var timeline: Timeline?
-    /// Why the list of the view is missing.
-    var failure: String?
+    /// Why a part of the view is missing.
+    var error: KafkaClientError?
+
+    enum CodingKeys: CodingKey { case overview, history, topics, groups, topic, group, timeline }
 
     /// Asks for what a view shows; fails only if not even the overview is to be had.
     static func read(
@@ -31,19 +44,27 @@ struct TopData: Encodable, Sendable {
         for question: TopQuestion
     ) async throws(KafkaClientError) -> TopData {
         var data = TopData(overview: try await viewer.overview())
-        data.history = try? await viewer.history(of: .cluster)
         let (view, rows) = (question.view, question.rows)
+        var subject = HistorySubject.cluster
         do {
-            if view == .overview || view == .topics {
-                data.topics = try await viewer.topics(order: question.topicOrder, rows: rows)
+            switch (view, question.opened) {
+            case (.topics, let name?):
+                (data.topic, subject) = (try await viewer.topic(name, rows: rows), .topic(name))
+            case (.groups, let name?):
+                (data.group, subject) = (try await viewer.group(name, rows: rows), .group(name))
+            case (.events, _): data.timeline = try await viewer.timeline()
+            default:
+                if view != .groups {
+                    data.topics = try await viewer.topics(order: question.topicOrder, rows: rows)
+                }
+                if view != .topics {
+                    data.groups = try await viewer.groups(order: question.groupOrder, rows: rows)
+                }
             }
-            if view == .overview || view == .groups {
-                data.groups = try await viewer.groups(order: question.groupOrder, rows: rows)
-            }
-            if view == .events { data.timeline = try await viewer.timeline() }
         } catch {
-            data.failure = error.description
+            data.error = error
         }
+        data.history = try? await viewer.history(of: subject, span: question.span.history)
         return data
     }
 
@@ -59,11 +80,12 @@ struct TopData: Encodable, Sendable {
 
 /// What a key means.
 enum TopKey: Equatable, Sendable {
-    case quit, next, sort, up, down, pageUp, pageDown
+    case quit, next, sort, span, open, up, down, pageUp, pageDown
     case show(TopView)
 
     private static let known: [(bytes: [UInt8], key: TopKey)] = [
         ("q", TopKey.quit), ("\u{4}", .quit), ("\t", .next), ("s", .sort), ("k", .up), ("j", .down),
+        ("t", .span), ("\n", .open), ("\r", .open),
         ("1", .show(.overview)), ("2", .show(.topics)), ("3", .show(.groups)),
         ("4", .show(.events)), ("\u{1b}[A", .up), ("\u{1b}[B", .down), ("\u{1b}OA", .up),
         ("\u{1b}OB", .down), ("\u{1b}[5~", .pageUp), ("\u{1b}[6~", .pageDown), (" ", .pageDown),
@@ -92,8 +114,15 @@ struct TopState: Sendable {
     var view: TopView
     var topicOrder = TopicOrder.rate
     var groupOrder = GroupOrder.lag
+    var span = ChartSpan.minutes
+    /// The topic or group that is shown instead of the list.
+    var opened: String?
+    /// The row that keys have moved to.
+    var cursor = 0
     /// How many rows are scrolled away.
-    var scroll = 0
+    var scroll: Int { opened != nil || view == .events ? cursor : cursor / page * page }
+    /// How many rows of a list are surely to be seen.
+    private var page: Int { max(1, (size.rows ?? 0) - 11) }
     /// Of the terminal; a printed picture has no limit of rows.
     var size: (columns: Int, rows: Int?) = (80, nil)
     var data: TopData?
@@ -106,6 +135,8 @@ struct TopState: Sendable {
         let limit = size.rows ?? (view == .overview ? 10 : RowRange.limitMax)
         return TopQuestion(
             view: view,
+            opened: opened,
+            span: span,
             topicOrder: topicOrder,
             groupOrder: groupOrder,
             rows: RowRange(offset: view == .events ? 0 : scroll, limit: limit)
@@ -125,28 +156,38 @@ struct TopState: Sendable {
     }
 
     mutating func press(_ key: TopKey) {
-        let page = max(1, (size.rows ?? 0) - 12)
         switch key {
         case .quit: break
-        case .show(let other): (view, scroll) = (other, 0)
-        case .next: (view, scroll) = (view.next, 0)
+        case .show(let other): (view, opened, cursor) = (other, nil, 0)
+        case .next: (view, opened, cursor) = (view.next, nil, 0)
+        case .open: (opened, cursor) = (opened == nil ? nameAtCursor : nil, 0)
+        case .span: span = span.next
         case .sort:
             if view == .groups { groupOrder = groupOrder.next }
             if view == .topics || view == .overview { topicOrder = topicOrder.next }
-            scroll = 0
-        case .up: scroll -= 1
-        case .down: scroll += 1
-        case .pageUp: scroll -= page
-        case .pageDown: scroll += page
+            cursor = 0
+        case .up: cursor -= 1
+        case .down: cursor += 1
+        case .pageUp: cursor -= page
+        case .pageDown: cursor += page
         }
-        scroll = max(0, min(scroll, rowCount - 1))
+        cursor = max(0, min(cursor, rowCount - 1))
+    }
+
+    private var nameAtCursor: String? {
+        func row<Row>(_ listing: Listing<Row>?) -> Row? {
+            guard let listing, cursor >= listing.offset else { return nil }
+            return listing.rows.dropFirst(cursor - listing.offset).first
+        }
+        return view == .topics
+            ? row(data?.topics)?.name : view == .groups ? row(data?.groups)?.name : nil
     }
 
     private var rowCount: Int {
         switch view {
         case .overview: 0
-        case .topics: data?.topics?.total ?? 0
-        case .groups: data?.groups?.total ?? 0
+        case .topics: data?.topic?.partitions.total ?? data?.topics?.total ?? 0
+        case .groups: data?.group?.partitions.total ?? data?.groups?.total ?? 0
         case .events: data?.timeline?.events.count ?? 0
         }
     }

@@ -12,7 +12,7 @@ public struct GroupSummary: Encodable, Equatable, Sendable {
     public var members: Int?
     /// The first 10 topics that it reads, by name.
     public var topics: [String] = []
-    /// How many records it has still to read.
+    /// How many records it has still to read; nil also while one of its partitions has no leader.
     public var lag: Int64?
     /// A sentence if retention has deleted records that it has not read, or is about to.
     public var warning: String?

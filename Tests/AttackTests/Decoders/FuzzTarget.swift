@@ -23,7 +23,7 @@ struct FuzzTarget: Sendable {
     static let all: [FuzzTarget] = [
         kafkaRequests, kafkaResponses, recordBatches, compression, interBroker, raftStream,
         groupRecords, transactionRecords, writeAheadLog, segments, checkpoints, snapshots, metadata,
-        metadataJournal, settings, journalExport, logins,
+        metadataJournal, settings, journalExport, logins, history,
     ]
 
     /// The input in two pieces, as a stream may bring it; its first byte says where it is cut.

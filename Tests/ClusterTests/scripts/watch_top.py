@@ -63,6 +63,12 @@ top.shows(r"healthy: 1 topic(?s:.*)orders(?s:.*)billing +classic +Empty +0 +93")
 assert b"\x1b[32m" in top.output and len(top.picture()) == 30
 os.write(top.master, b"2s")
 top.shows(r"\*size(?s:.*)\[2 topics\]")
+os.write(top.master, b"\r")
+top.shows(r"deleted after 7 days(?s:.*)A billing: lag 93(?s:.*) 0  =+A=+  100")
+os.write(top.master, b"3")
+top.shows("> billing")
+os.write(top.master, b"\r")
+top.shows(r"lag +93 +█(?s:.*)orders/0 +7 +100 +93 +█")
 top.resize(12, 50)
 top.until("a smaller picture", lambda: len(top.picture()) == 12)
 assert max(map(len, top.picture())) <= 50
