@@ -78,7 +78,7 @@ import Testing
         for time: Int64 in 0..<3 { run.events.log(.daemonReady, "\(time)", at: time) }
         run.save()
         let whole = try #require(files.contents(of: "/history/events"))
-        for byte in 1_024..<1_024 + 100 {
+        for byte in 1_024..<whole.count - 1_024 {
             _ = files.replaceContents(of: "/history/events", with: whole)
             _ = files.flipBit(of: "/history/events", at: byte * 8 + byte % 8)
             let next = Run(files)
