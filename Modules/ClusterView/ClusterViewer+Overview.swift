@@ -3,6 +3,7 @@ import JournalHistory
 public import KafkaClient
 import Metadata
 import Model
+import Wording
 
 extension ClusterViewer {
     /// How the cluster is, at one look.
@@ -22,7 +23,9 @@ extension ClusterViewer {
     private func judge() async throws(KafkaClientError) -> Overview {
         let survey = try await currentSurvey()
         let cluster = survey.cluster
-        guard !cluster.isPartial else { return Overview(partial: cluster) }
+        guard !cluster.isPartial, cluster.brokersWithoutListener.isEmpty else {
+            return Overview(partial: cluster)
+        }
         // A broker without a controller leader would let the question wait.
         let unled = try await currentActivity().unled
         let earlier = fullReport.flatMap {
@@ -52,15 +55,17 @@ extension ClusterViewer {
 extension Overview {
     private static let (findingsMax, movesMax) = (50, 100)
 
-    /// What can be said to a user who may not see all of the cluster.
+    /// What can be said to a client that does not see all of the cluster.
     init(partial cluster: ClusterDescription) {
+        let unseen = cluster.brokersWithoutListener
+        let reason =
+            unseen.isEmpty
+            ? "this user may not see all of the cluster"
+            : "the listener that is asked is missing on broker \(Words.list(unseen))"
         self.init(
             time: 0,
             clusterID: cluster.clusterID,
-            judgement: Judgement(
-                state: "unknown",
-                verdict: "unknown: this user may not see all of the cluster"
-            )
+            judgement: Judgement(state: "unknown", verdict: "unknown: \(reason)")
         )
         topicCount = cluster.topics.count { !$0.isInternal }
         var found: [Int32: BrokerSummary] = [:]
@@ -81,6 +86,8 @@ extension Overview {
                 found[partition.leader]?.leaders += 1
             }
         }
+        // They are online, though they cannot be asked.
+        for id in unseen { found[id]?.isUp = true }
         brokers = found.values.sorted { $0.id < $1.id }
     }
 

@@ -48,7 +48,8 @@ struct TopScreen {
         var lines = Self.wrap(judgement.verdict, columns - 10).prefix(2).enumerated().map {
             [$0 == 0 ? Piece(clock + "  ", .faint) : .blanks(10), Piece($1, style)]
         }
-        let shown = state.size.rows.map { state.view == .overview ? $0 / 12 : 0 } ?? 50
+        let room = state.size.rows.map { state.view == .overview ? $0 / 12 : 0 } ?? .max
+        let shown = min(room, judgement.findings.count)
         for finding in judgement.findings.prefix(shown) {
             lines += Self.wrap(finding.what, columns - 2).map { ["  ", Piece($0, .bold)] }
             lines += Self.wrap("do: " + finding.advice, columns - 4).map { ["    ", Piece($0)] }

@@ -162,7 +162,7 @@ MARTLET_PRINCIPAL and MARTLET_ADDRESS of the line (journalctl -o verbose) say wh
 without them the cluster did it itself. martlet audit shows all changes.
 -- cb746e8a33204b79b0d513bc3016d10d
 Subject: Rules that say who may do what were changed
-They hold at once, on every broker whose settings have authorization: true. martlet acl explain says
+They hold at once, on every broker whose settings have authorization: on. martlet acl explain says
 which rule decides.
 MARTLET_PRINCIPAL and MARTLET_ADDRESS of the line (journalctl -o verbose) say who it was and from where;
 without them the cluster did it itself. martlet audit shows all changes.

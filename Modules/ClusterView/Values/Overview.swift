@@ -29,7 +29,7 @@ public struct Overview: Encodable, Equatable, Sendable {
 
 /// The judgement of `martlet cluster doctor`.
 public struct Judgement: Encodable, Equatable, Sendable {
-    /// `healthy`, `degraded`, `partly down` or `down`; `unknown` if the user may not see enough.
+    /// `healthy`, `degraded`, `partly down` or `down`; `unknown` if the client does not see enough.
     public var state: String
     /// The judgement in one line.
     public var verdict: String
