@@ -64,7 +64,7 @@ assert b"\x1b[32m" in top.output and len(top.picture()) == 30
 os.write(top.master, b"2s")
 top.shows(r"\*size(?s:.*)\[2 topics\]")
 os.write(top.master, b"\r")
-top.shows(r"deleted after 7 days(?s:.*)A billing: lag 93(?s:.*) 0  =+A=+  100")
+top.shows(r"kept for ever(?s:.*)A billing: lag 93(?s:.*) 0  =+A=+  100")
 os.write(top.master, b"3")
 top.shows("> billing")
 os.write(top.master, b"\r")
