@@ -145,7 +145,8 @@ enum LogLines {
         logger.warning(
             """
             Raft group \(group) goes on with a blank state: \(error). Its records are there; \
-            only what idempotent producers have sent before them is no longer known
+            what idempotent producers have sent before them is no longer known. If this is the \
+            only copy, delayed messages that were written before its first record may be lost
             """
         )
     }

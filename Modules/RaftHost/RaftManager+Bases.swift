@@ -48,7 +48,8 @@ extension RaftManager {
         }
         let fetch = BaseFetch(nil, from: source)
         fetch.next = replica.log.logStartOffset
-        fetch.entries = entry.map { $0...max($0, replica.applied) }
+        // What is fetched has only records: other entries that are still needed have to stay.
+        fetch.entries = entry.map { $0...max($0, replica.lastDispensableEntry) }
         fetch.keepsSound = entry == nil && !replica.repairs.wantsWholeBase
         replica.baseFetch = fetch
         begin(fetch, for: replica)

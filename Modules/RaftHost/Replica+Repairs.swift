@@ -151,8 +151,9 @@ extension Replica {
     var entryCleanedAway: LogIndex? {
         guard isDamaged, stateMachine.keepsRecords else { return nil }
         let others = members.filter { $0 != nodeID }
+        let last = lastDispensableEntry
         let wanted = repairs.entries.filter { entry in
-            entry.damage.last <= applied && entry.damage.nextOffset > stateMachine.firstOffset
+            entry.damage.last <= last && entry.damage.nextOffset > stateMachine.firstOffset
         }
         // Others may have forgotten the records by a command that is not applied here yet.
         let cleaned = wanted.filter { entry in
