@@ -14,7 +14,7 @@ extension ActivatorSettings {
 
     /// Who the daemon is.
     var introduction: String {
-        "messages of topic \(topic) start \(template), \(maxConcurrent) at a time, in group \(group)"
+        "messages of \(topic) start \(template), \(maxConcurrent) at a time, in group \(group)"
     }
 
     /// What is wrong with the template, by the properties of one instance; nil if nothing is.

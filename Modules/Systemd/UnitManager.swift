@@ -88,7 +88,7 @@ public final class SystemdUnits: UnitManager {
             .texts([pattern])
         )
         var running: [String] = []
-        // Ten fields for each unit: the first is its name, the fourth its state, the eighth its job.
+        // Ten fields a unit: the first is its name, the fourth its state, the eighth its job.
         for first in stride(from: 0, to: fields.count - 9, by: 10) {
             let (unit, state, job) = (fields[first], fields[first + 3], fields[first + 7])
             if state == "failed" { try? await manage("ResetFailedUnit", unit) }

@@ -13,7 +13,7 @@ struct Describe: ToolCommand {
             the partition. Where nothing is committed yet it is not known.
 
             The members of a share group share partitions. Its start is the first record that is \
-            not done, and its lag counts the records that are not done, also those that members hold.
+            not done, and its lag counts the records that are not done, held ones included.
             """
     )
 

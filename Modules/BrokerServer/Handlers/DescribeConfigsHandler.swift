@@ -2,7 +2,7 @@ import KafkaProtocol
 import Metadata
 import Model
 
-/// DescribeConfigs: what is configured for topics, for groups, for this broker, and for all brokers.
+/// DescribeConfigs: what is configured for topics, groups, this broker, and all brokers.
 enum DescribeConfigsHandler {
     private typealias Result = DescribeConfigsResponse.DescribeConfigsResult
     private typealias Resource = DescribeConfigsRequest.DescribeConfigsResource

@@ -36,7 +36,7 @@ wait_for 60 '[[ $(p StatusText martlet-activatord@compress) == *" 1 accepted"* ]
 eq "its status" "$(p StatusText martlet-activatord@compress)" \
     "serving: 0 of 4 units run; 1 accepted, 0 released, 0 rejected, 0 lost"
 eq "the message is stored" "$(zcat /var/lib/compress/*.gz)" hello
-has "the journal of its unit shows the run" "$(j -u 'compress@uploads-*-0' -o cat)" \
+has "the journal of its unit shows the run" "$(j -u 'compress@uploads-*-0.service' -o cat)" \
     "stored, delivery 1"
 eq "nothing warns" "$(j -u martlet-activatord@compress -p warning -o cat)" ""
 systemctl disable --now martlet-activatord@compress 2>/dev/null
@@ -204,7 +204,8 @@ released, $(planned 'fail|kill|hang') rejected, 0 lost"
 until [[ $(p StatusText $daemon) == *"$want" ]] || ((SECONDS > began_at + 60 + messages / 15)); do
     sleep 1
 done
-echo "# $((SECONDS - began_at)) s"
+echo "# $((SECONDS - began_at)) s; CPU seconds since each has started: \
+$(ps -o comm=,cputimes= -C systemd,polkitd,dbus-daemon,martlet-activat,brokerd,systemd-journal | xargs)"
 has "the daemon's count" "$(p StatusText $daemon)" "0 of 20 units run; $want"
 wait_for 30 is_done
 eq "the group's lag" "$(lag)" 0

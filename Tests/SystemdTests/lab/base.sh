@@ -17,7 +17,8 @@ base_system() {
     base=$lab/$1
     local packages mirror
     packages=systemd,systemd-sysv,dbus,iproute2,nftables,libnss-systemd,procps,kcat,libstdc++6
-    packages+=,libyaml-0-2,libisal2,libsystemd0,libsnappy1v5,liblz4-1,libzstd1,zlib1g,libssl3
+    packages+=,libyaml-0-2,libisal2,libsystemd0,libsnappy1v5,liblz4-1,libzstd1,zlib1g
+    # The library's package has another name in trixie; openssl brings it.
     packages+=,libpcre2-8-0,libpam-systemd,polkitd,openssl
     [[ $(cat "$base/.complete" 2>/dev/null) != "$packages" ]] || return 0
     command -v debootstrap >/dev/null ||

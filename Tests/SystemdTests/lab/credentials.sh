@@ -66,6 +66,6 @@ t "the daemons restart" systemctl restart controllerd brokerd
 eq "the new one is shown" "$(shown 9093)" "$second"
 t "the user writes again" as_app -P -t orders <<<after
 wait_for 60 '[[ $(p StatusText martlet-activatord@compress) == *" 2 accepted"* ]]'
-eq "and the activator has logged in again" "$(zcat /var/lib/compress/*.gz | xargs)" "before after"
+eq "and the activator has logged in again" "$(zcat /var/lib/compress/*.gz)" beforeafter
 t "all stop" systemctl stop martlet.target
 finish

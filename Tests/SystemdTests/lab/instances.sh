@@ -71,5 +71,5 @@ else
 fi
 systemctl stop martlet.target
 wait_for 60 '[ "$(pgrep -c -u martlet)" = 0 ]'
-eq "failed units" "$(systemctl --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
+eq "failed units" "$(systemctl list-units --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
 finish

@@ -154,5 +154,5 @@ eq "each says what to do, or that nothing is to be done" "$(awk '/^-- / { n++; w
     <(sed '/^#/d; s/@MESSAGE@//' /usr/lib/systemd/catalog/martlet.catalog))" 0
 eq "and no text names a field that its event does not have" \
     "$(journalctl -q -x -o short | grep -o '@[A-Z_]*@' | sort -u | xargs)" ""
-eq "failed units" "$(systemctl --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
+eq "failed units" "$(systemctl list-units --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
 finish

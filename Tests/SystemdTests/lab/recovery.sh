@@ -81,5 +81,5 @@ eq "every message is still there" "$(for n in 0 1 2 3; do
     consume orders -p $n -f '.\n'
 done | wc -l)" "$sent"
 t "both stop" systemctl stop brokerd controllerd
-eq "failed units" "$(systemctl --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
+eq "failed units" "$(systemctl list-units --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
 finish

@@ -275,5 +275,5 @@ for key in tls_key password tls_key_password sasl_password; do
     echo "$key: secret" >>/tmp/secret.yaml
     refuses "$key is no setting" brokerd --config /tmp/secret.yaml --check-config
 done
-eq "failed units" "$(systemctl --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
+eq "failed units" "$(systemctl list-units --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
 finish

@@ -101,5 +101,5 @@ eq "nothing is started again" "$(p NRestarts brokerd)" "$restarts"
 wait_for 5 '[[ "$(p StatusText brokerd)" != *"no progress"* ]]'
 has "and STATUS is clean" "$(p StatusText brokerd)" "serving: 1 partition, leader of 1"
 t "both stop" systemctl stop brokerd controllerd
-eq "failed units" "$(systemctl --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
+eq "failed units" "$(systemctl list-units --failed --no-legend --plain '*brokerd*' '*controllerd*' | cut -d' ' -f1 | xargs)" ""
 finish
