@@ -3,6 +3,7 @@ import Dispatch
 import Glibc
 import KafkaClient
 import Model
+import Synchronization
 import ToolSupport
 
 extension Acknowledgement {
@@ -16,7 +17,7 @@ extension Acknowledgement {
 }
 
 /// Prints records as a member of a share group, and acknowledges each after it is printed.
-struct SharedPrinting {
+final class SharedPrinting: Sendable {
     private enum Event: Sendable {
         case consumer(ShareEvent)
         case lookAtLag
@@ -31,6 +32,24 @@ struct SharedPrinting {
     /// Whether to end when the group has no records left.
     let exits: Bool
 
+    /// Records that are not printed yet.
+    ///
+    /// Those of many fetches are acknowledged together: each acknowledgement waits for a commit.
+    private let arrived = Mutex<[SharedRecord]>([])
+
+    init(
+        client: ClusterClient,
+        group: String,
+        topic: String,
+        format: RecordFormat,
+        outcome: Acknowledgement,
+        limit: Int?,
+        exits: Bool
+    ) {
+        (self.client, self.group, self.topic) = (client, group, topic)
+        (self.format, self.outcome, self.limit, self.exits) = (format, outcome, limit, exits)
+    }
+
     /// What is held at a time, and so cannot go to other members while the output is slow.
     private static let heldMax = 200
 
@@ -39,8 +58,9 @@ struct SharedPrinting {
             PartitionName(topic, $0.id)
         }
         let (events, input) = AsyncStream.makeStream(of: Event.self)
-        let consumer = await ShareConsumer(client, group: group, topics: [topic]) {
-            input.yield(.consumer($0))
+        let consumer = await ShareConsumer(client, group: group, topics: [topic]) { [self] event in
+            if case .records(let records) = event { arrived.withLock { $0 += records } }
+            input.yield(.consumer(event))
         }
         // A member that does not say goodbye keeps its partitions until its session runs out.
         let signals = [SIGINT, SIGTERM].map { number in
@@ -76,7 +96,11 @@ struct SharedPrinting {
         if exits { lookAtLag() }
         for await event in events {
             switch event {
-            case .consumer(.records(let records)):
+            case .consumer(.records):
+                let records = arrived.withLock { records in
+                    defer { records = [] }
+                    return records
+                }
                 try await take(records, of: consumer)
                 left -= records.count
                 if left <= 0 { return }
