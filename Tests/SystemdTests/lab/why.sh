@@ -78,7 +78,7 @@ martlet why orders/0 --last 0 | sed 's/^/# /'
 
 section "who did it"
 t "a topic is made" martlet topic create audited
-t "and deleted" martlet topic delete audited
+t "and deleted" martlet topic delete audited --yes
 wait_for 10 'martlet audit 2>/dev/null | grep -q "Deleted topic audited"'
 t "the journal tells what the controllers keep" martlet audit
 audit=$(martlet audit)
