@@ -242,6 +242,8 @@ for unit in brokerd controllerd brokerd@2; do
 done
 section "from plain to encrypted, as martlet-security(7) says it"
 rm -r /etc/martlet/tls
+# Its port is one of those that the certificates bring.
+rm /etc/martlet/brokerd-2.yaml
 cp /etc/martlet/{brokerd,controllerd}.yaml /tmp/
 store=/root/store
 export XDG_CONFIG_HOME=/root/config

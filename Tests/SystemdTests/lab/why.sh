@@ -54,6 +54,8 @@ has "with the daemon's line" "$(why)" "brokerd stops: SIGTERM"
 
 section "a process that stands still"
 before=$(leader)
+# Another broker is asked: to wait for this one would take so long that its watchdog ends it.
+export MARTLET_BOOTSTRAP=127.0.0.1:$((9092 + before % 3))
 systemctl kill --kill-whom=main -s SIGSTOP "$(unit "$before")"
 wait_for 30 '[[ "$(leader)" =~ [123] ]] && [ "$(leader)" != '"$before"' ]'
 systemctl kill --kill-whom=main -s SIGCONT "$(unit "$before")"
