@@ -1,3 +1,4 @@
+import InterBroker
 import Logging
 public import Model
 public import NIOCore
@@ -30,7 +31,11 @@ public enum KafkaListener {
         on loops: (any EventLoopGroup)? = nil,
         as listener: ClientListener = .usual
     ) -> EventLoopFuture<any Channel> {
-        listening(bootstrap(broker, loops, listener).withBoundSocket(socket), broker)
+        let channel = bootstrap(broker, loops, listener).withBoundSocket(socket).map { channel in
+            ListeningSocket.restoreBacklog(of: socket)
+            return channel
+        }
+        return listening(channel, broker)
     }
 
     private static func listening(

@@ -11,6 +11,12 @@ public enum ListeningSocket {
     /// How many connections may wait to be accepted, unless the caller says otherwise.
     public static let backlog: Int32 = 4096
 
+    /// Lets `backlog` connections wait at a socket that listens already.
+    ///
+    /// NIO lowers the number to 128 when it takes a socket over, whatever its options say. A client
+    /// that finds no room waits a second before it tries again.
+    public static func restoreBacklog(of descriptor: Int32) { listen(descriptor, backlog) }
+
     /// Opens a listening socket; the caller owns the descriptor.
     ///
     /// - Parameter backlog: how many connections may wait to be accepted; the kernel's own limit is

@@ -51,6 +51,7 @@ printf '[Journal]\nRateLimitIntervalSec=30s\nRateLimitBurst=100\n' >/etc/systemd
 systemctl restart systemd-journald
 t "controllerd and brokerd start" systemctl start controllerd brokerd
 t "a topic is made" martlet topic create orders --partitions 1 --replication-factor 1
+eq "connections that may wait" "$(ss -Hltn 'sport = 9092' | awk '{ print $3 }')" 4096
 milliseconds 2000 >/dev/null
 before=$(milliseconds 50000)
 systemctl kill --kill-whom=main -s SIGSTOP systemd-journald
