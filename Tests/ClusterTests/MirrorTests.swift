@@ -178,6 +178,22 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a restore obeys no header from before delays were allowed`() async throws {
+            try await TestCluster.run("backup-delays", Self.oneBroker) { cluster in
+                let (folder, setting) = ("\(cluster.directory)/files", "martlet.delay.enable=true")
+                try await Self.run("topic", ["create", "jobs"], cluster)
+                let produce = ["jobs", "--header", "martlet-delay=1h"]
+                try await Self.run("produce", produce, cluster, input: "old\n")
+                try await Self.run("topic", ["alter", "jobs", "--config", setting], cluster)
+                try await Self.run("backup", ["jobs", "--to", folder], cluster)
+                try await Self.run("restore", [folder, "--as", "copy"], cluster)
+                #expect(try await Self.content("copy", cluster).count == 1)
+                #expect(
+                    try await Self.run("topic", ["describe", "copy"], cluster).contains(setting)
+                )
+            }
+        }
+
         /// A backup with a wrong byte is refused, and nothing is created.
         private static func damage(_ folder: String, _ cluster: TestCluster) async throws {
             func verify() async throws -> CommandResult {

@@ -351,6 +351,19 @@ import Testing
         #expect(isWhole(cluster, damaged))
     }
 
+    @Test func `a repair waits while the state machine needs an entry that would go`() throws {
+        let (cluster, leader) = try started(isCleaned: false)
+        let hosts = cluster.hosts.prefix(3)
+        let damaged = try #require(hosts.first { $0 !== leader })
+        for host in hosts where host !== damaged { #expect(try clean(cluster, host) != nil) }
+        // It lies behind the damage, in the same segment.
+        damaged.machines[1001]?.firstNeededEntry = 9
+        #expect(try damage(cluster, damaged))
+        #expect(!cluster.run(ticks: 300) { cluster.replica(damaged)?.log.firstIndex ?? 10 > 9 })
+        damaged.machines[1001]?.firstNeededEntry = nil
+        #expect(cluster.run(ticks: 600) { isWhole(cluster, damaged) })
+    }
+
     /// Spoils a host's second batch, and lets it be read; the answer is whether that was noticed.
     private func damage(_ cluster: HostCluster, _ host: HostCluster.Host) throws -> Bool {
         let path = try #require(

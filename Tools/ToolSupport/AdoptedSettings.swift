@@ -9,6 +9,8 @@ extension ClusterClient {
         "message.timestamp.before.max.ms", "message.timestamp.after.max.ms",
         "unclean.leader.election.enable", "leader.replication.throttled.replicas",
         "follower.replication.throttled.replicas",
+        // Records from before it was set have headers that would hold them back, or drop them.
+        "martlet.delay.enable",
     ]
 
     /// Gives a copy of a topic what is configured for the original.

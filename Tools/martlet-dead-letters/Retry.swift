@@ -103,10 +103,12 @@ private final class LetterSender {
                 Terminal.say("\(letter.place) is left out: it has no copy of \(letter.origin)")
                 continue
             }
+            // The broker makes such a key for a compacted dead letter topic.
+            let hasOwnKey = letter.record.key?.starts(with: "martlet-no-key/".utf8) == false
             records.append(
                 OutgoingRecord(
                     partition: try await partition(for: letter),
-                    key: letter.record.key,
+                    key: hasOwnKey ? letter.record.key : nil,
                     value: letter.record.value,
                     headers: DeadLetter.originalHeaders(letter.record.headers),
                     timestamp: Terminal.wallClockMilliseconds,

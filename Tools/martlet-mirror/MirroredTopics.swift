@@ -117,6 +117,14 @@ struct MirroredTopics {
             try await target.adopt(changed, for: topic) {
                 Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
             }
+            if changed["martlet.delay.enable"]?.lowercased() == "true" {
+                Terminal.say(
+                    """
+                    martlet mirror: martlet.delay.enable is not copied for '\(topic.name)': set it \
+                    here when the mirror has ended, and before producers come
+                    """
+                )
+            }
             for (name, value) in changed { settled["\(topic.name) \(name)"] = value }
         }
     }

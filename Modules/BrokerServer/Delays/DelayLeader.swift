@@ -24,6 +24,8 @@ final class DelayLeader {
     private var isMoving = false
     /// When messages were last moved, and how many bytes the partition had applied by then.
     private var lastMove: (time: Int64, bytes: UInt64)?
+    /// The last applied entry when the disks were found full; nil while they have room.
+    private var fullSince: LogIndex?
 
     private static let moveBytesMax = 1 << 20
     /// After this time messages are moved, however little disk is won by that; milliseconds.
@@ -125,20 +127,25 @@ extension DelayLeader {
     /// Writes messages to the end of the log whose segments only they keep on disk.
     ///
     /// So that this costs no more than the writing of records, it waits until as many bytes have
-    /// come as are held, or for an hour.
+    /// come as are held, or for an hour. Full disks cannot wait, since only a move frees them.
     private func moveIfDue() {
+        guard let replica = partition.replica else { return }
+        fullSince = replica.takesClientRecords ? nil : fullSince ?? replica.applied
         let start = partition.compaction == nil ? partition.history.start : partition.highWatermark
         guard !isMoving, let end = held.segmentEnd(notAfter: start),
             let oldest = held.messages.oldestEntry, oldest < end
         else { return }
         let now = service.now()
-        if let lastMove, now - lastMove.time < Self.movePause,
+        // What was moved since the disks are full would win nothing by another move.
+        let isUrgent = fullSince.map { oldest <= $0 } ?? false
+        if !isUrgent, let lastMove, now - lastMove.time < Self.movePause,
             partition.appliedBytes &- lastMove.bytes < UInt64(held.bytes)
         {
             return
         }
         isMoving = true
-        move(after: 0, before: end)
+        // With little room, one segment goes before the messages of the next one are written.
+        move(after: 0, before: fullSince == nil ? end : held.segmentEnd(after: oldest) ?? end)
     }
 
     private func move(after id: UInt64, before end: LogIndex) {
@@ -148,7 +155,7 @@ extension DelayLeader {
             bytes += message.length
             return bytes < Self.moveBytesMax && messages.count < HandOver.countMax
         }
-        guard let last = messages.last, partition.replica?.takesClientRecords == true else {
+        guard let last = messages.last, partition.replica?.takesOwnRecords == true else {
             return endMove(isDone: messages.isEmpty)
         }
         partition.read(messages) { found in

@@ -16,8 +16,8 @@ struct DelayNote: Equatable, Sendable {
     enum Step: Equatable, Sendable {
         /// A message of so many bytes is held from now on; a prepared one has a name.
         case add(HeldMessage.Kind, due: Int64, name: String, length: Int)
-        /// The half messages of a name are decided.
-        case decide(name: String, HalfOutcome)
+        /// The half messages of a name are decided, but for those with an id above `last`.
+        case decide(name: String, HalfOutcome, last: UInt64 = .max)
         /// A message is held no longer.
         case remove(id: UInt64)
         /// A message's bytes stand in this entry from now on, so that the older one can go.
@@ -54,9 +54,9 @@ struct DelayNote: Equatable, Sendable {
             case .add(let kind, let due, let name, let length):
                 table.writeMultipleIntegers(UInt8(1), kind.rawValue, due, UInt32(length))
                 table.writeHalfName(name)
-            case .decide(let name, let outcome):
+            case .decide(let name, let outcome, let last):
                 let number = UInt8(Self.outcomes.firstIndex(of: outcome) ?? 0)
-                table.writeMultipleIntegers(UInt8(2), number)
+                table.writeMultipleIntegers(UInt8(2), number, last)
                 table.writeHalfName(name)
             case .remove(let id): table.writeMultipleIntegers(UInt8(3), id)
             case .move(let id, let length):
@@ -131,10 +131,10 @@ extension DelayNote {
             else { return nil }
             return .add(kind, due: due, name: name, length: Int(length))
         case 2:
-            guard let number = table.readInteger(as: UInt8.self), number < outcomes.count,
-                let name = table.readHalfName()
+            guard let (number, last) = table.readMultipleIntegers(as: (UInt8, UInt64).self),
+                number < outcomes.count, let name = table.readHalfName()
             else { return nil }
-            return .decide(name: name, outcomes[Int(number)])
+            return .decide(name: name, outcomes[Int(number)], last: last)
         case 3: return table.readInteger(as: UInt64.self).map { .remove(id: $0) }
         case 4:
             guard let (id, length) = table.readMultipleIntegers(as: (UInt64, UInt32).self),

@@ -33,8 +33,12 @@ struct DelayRules: Equatable, Sendable {
     static let batchBytesMax = 16 << 20
     /// The largest message that is held, uncompressed: as a dead letter it must fit into a request.
     static let messageBytesMax = 7 << 20
+    /// The most headers of a record that asks for something: each takes far more memory than bytes.
+    static let headersMax = 1_000
     private static let reasonBytesMax = 256
     private static let historyLinesMax = 10
+    /// So much of the end of a history is read: more than its lines have if a broker wrote them.
+    private static let historyBytesMax = 4_096
 
     /// Whether uncompressed records may have a header of Martlet's; far cheaper than to read them.
     static func mayConcern(_ records: UnsafeRawBufferPointer) -> Bool {
@@ -68,7 +72,7 @@ struct DelayRules: Equatable, Sendable {
             let bytes = UnsafeRawBufferPointer(rebasing: records[start..<step.rest.upperBound])
             start = step.rest.upperBound
             let timestamp = header.baseTimestamp &+ step.timestampDelta
-            guard var record = Self.request(in: bytes) else {
+            guard let headerCount = Self.headerCount(ofRequest: records, step.rest) else {
                 plain.add(bytes, timestamp: timestamp)
                 continue
             }
@@ -76,19 +80,62 @@ struct DelayRules: Equatable, Sendable {
                 let reason = "a transaction cannot delay, retry, prepare or decide a message"
                 throw ProduceRefusal(.invalidRecord, reason, record: step.offsetDelta)
             }
+            let most = min(bytesMax, Self.messageBytesMax)
+            var record = try Self.record(in: bytes, headerCount, step.offsetDelta, bytesMax: most)
             record.timestampDelta = timestamp
-            try hold(record, in: &held, bytesMax: min(bytesMax, Self.messageBytesMax))
+            try hold(record, in: &held, bytesMax: most)
         }
         held.isAll = plain.count == 0
         return held.note.steps.isEmpty ? nil : (held, plain)
     }
 
-    /// The record in these bytes, if it asks for something.
-    private static func request(in bytes: UnsafeRawBufferPointer) -> Record? {
-        guard mayConcern(bytes) else { return nil }
+    /// How many headers a sound record has; nil if it asks for nothing.
+    ///
+    /// - Parameter rest: where the record lies, from its offset on.
+    private static func headerCount(
+        ofRequest records: UnsafeRawBufferPointer,
+        _ rest: Range<Int>
+    ) -> Int? {
+        let bytes = UnsafeRawBufferPointer(rebasing: records[rest])
+        var position = 0
+        func number() -> Int { Int(clamping: Varint.read(bytes, at: &position) ?? 0) }
+        func field() -> UnsafeRawBufferPointer {
+            let length = max(0, number())
+            let start = position
+            position += min(length, bytes.count - start)
+            return UnsafeRawBufferPointer(rebasing: bytes[start..<position])
+        }
+        // The offset, the key and the value.
+        _ = (number(), field(), field())
+        let count = number()
+        while position < bytes.count {
+            let (name, _) = (field(), field())
+            guard mayConcern(name) else { continue }
+            if MartletHeader.requests.contains(where: { name.elementsEqual($0.utf8) }) {
+                return count
+            }
+        }
+        return nil
+    }
+
+    /// Reads a record that asks for something, unless that would take too much memory.
+    private static func record(
+        in bytes: UnsafeRawBufferPointer,
+        _ headerCount: Int,
+        _ place: Int32,
+        bytesMax: Int
+    ) throws(ProduceRefusal) -> Record {
+        guard bytes.count <= bytesMax else {
+            let reason = "a message that is to wait has \(bytes.count) bytes, more than \(bytesMax)"
+            throw ProduceRefusal(.messageTooLarge, reason, record: place)
+        }
+        guard headerCount <= headersMax else {
+            let reason = "a message that is to wait has more than \(headersMax) headers"
+            throw ProduceRefusal(.invalidRecord, reason, record: place)
+        }
         var one = RecordIterator(Array(bytes), count: 1)
-        guard let record = one.next(), record.headers.contains(where: \.isRequest) else {
-            return nil
+        guard let record = one.next() else {
+            throw ProduceRefusal(.invalidRecord, "the record cannot be read", record: place)
         }
         return record
     }
@@ -249,7 +296,8 @@ extension DelayRules {
             throw HeaderFlaw(reason: "the header \(name) must be a number from 1 on, in digits")
         }
         let reason = Self.line(record.headers.text(of: MartletHeader.retry) ?? "")
-        let before = record.headers.text(of: MartletHeader.retryHistory) ?? ""
+        let told = record.headers.last { $0.isNamed(MartletHeader.retryHistory) }?.value ?? []
+        let before = String(decoding: told.suffix(Self.historyBytesMax), as: UTF8.self)
         let history = before.split(separator: "\n").suffix(Self.historyLinesMax - 1).map {
             Self.line($0, bytesMax: Self.reasonBytesMax + 24)
         }

@@ -80,7 +80,14 @@ final class HalfChecks {
     func tick() {
         guard queues.contains(where: { !$0.isEmpty }) else { return }
         let configs = leader.configs
-        let (check, end) = (configs.halfCheck, service.now() - configs.halfCheckMs)
+        let now = service.now()
+        let (check, end) = (configs.halfCheck, now - configs.halfCheckMs)
+        // A time from a clock that was ahead would hold up all that stand behind it.
+        for queue in queues.indices where queues[queue].first?.since ?? now > now {
+            for place in queues[queue].indices where queues[queue][place].since > now {
+                queues[queue][place].since = now
+            }
+        }
         for _ in 0..<Self.turnMax {
             let times = queues.map { $0.first?.since ?? .max }
             let place = times[0] <= times[1] ? 0 : 1
@@ -120,7 +127,10 @@ final class HalfChecks {
             cause = "\(one.attempts) checks have not decided it; at the last one \(reason)"
         }
         let partition = leader.partition
-        partition.propose([.decide(name: one.name, outcome)]) { [weak self, service] error in
+        // The log may hold a later message of this name already, which nobody was asked about.
+        let last = leader.held.halves[one.name]?.ids.max() ?? one.first
+        let step = DelayNote.Step.decide(name: one.name, outcome, last: last)
+        partition.propose([step]) { [weak self, service] error in
             guard error == .none else { return self?.waitAgain(one) ?? () }
             service.tellOfDecision(outcome, of: one.name, in: partition, because: cause)
         }

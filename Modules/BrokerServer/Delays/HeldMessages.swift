@@ -40,18 +40,22 @@ struct HeldMessages: Sendable {
     /// How many bytes all messages have.
     private(set) var bytes = 0
     private var counts = [0, 0, 0]
+    /// What large messages count more for their bytes.
+    private var sizeWeight = 0
     private var awaiting: Awaiting?
     /// Where segments have ended since the oldest entry that holds a message.
     private var segmentEnds: [(index: LogIndex, offset: Offset)] = []
 
     /// A half message takes about so many times the memory of another one.
     static let halfWeight = 10
+    /// A message counts once more for each time it has so many bytes: that limits the disk, too.
+    static let bytesPerWeight = 4_096
     private static let segmentEndsMax = 256
 
     func count(_ kind: HeldMessage.Kind) -> Int { counts[Int(kind.rawValue)] }
 
     /// What the messages count towards the broker's limit.
-    var weight: Int { messages.count + (Self.halfWeight - 1) * count(.prepared) }
+    var weight: Int { messages.count + (Self.halfWeight - 1) * count(.prepared) + sizeWeight }
 
     /// Whether the last note waits for its batch.
     var awaitsBatch: Bool { awaiting != nil }
@@ -100,6 +104,11 @@ struct HeldMessages: Sendable {
         segmentEnds.last { $0.offset <= offset }?.index
     }
 
+    /// The first end of a segment behind an entry; nil if none is known.
+    func segmentEnd(after entry: LogIndex) -> LogIndex? {
+        segmentEnds.first { $0.index > entry }?.index
+    }
+
     private mutating func apply(_ taken: Awaiting, _ tell: (Change) -> Void) {
         var position = DelayNote.start + taken.headBytes
         func place(_ id: UInt64, _ kind: HeldMessage.Kind, _ due: Int64, _ length: Int)
@@ -127,7 +136,8 @@ struct HeldMessages: Sendable {
                 let isNew = halves[name] == nil
                 join(message.id, name, Half(first: message.id, since: taken.note.time))
                 if isNew { tell(.prepared(name)) }
-            case .decide(let name, let outcome): decide(name, outcome, at: taken.note.time, tell)
+            case .decide(let name, let outcome, let last):
+                decide(name, outcome, through: last, at: taken.note.time, tell)
             case .remove(let id): remove(id)
             case .move(let id, let length):
                 let old = messages[id]
@@ -142,6 +152,7 @@ struct HeldMessages: Sendable {
         guard messages.append(message) else { return false }
         counts[Int(message.kind.rawValue)] += 1
         bytes += message.length
+        sizeWeight += message.length / Self.bytesPerWeight
         return true
     }
 
@@ -154,6 +165,7 @@ struct HeldMessages: Sendable {
         guard let message = messages.remove(id) else { return }
         counts[Int(message.kind.rawValue)] -= 1
         bytes -= message.length
+        sizeWeight -= message.length / Self.bytesPerWeight
         guard message.kind == .prepared, let name = names.removeValue(forKey: id) else { return }
         halves[name]?.ids.remove(id)
         if halves[name]?.ids.isEmpty == true { halves[name] = nil }
@@ -162,10 +174,16 @@ struct HeldMessages: Sendable {
     private mutating func decide(
         _ name: String,
         _ outcome: HalfOutcome,
+        through last: UInt64,
         at time: Int64,
         _ tell: (Change) -> Void
     ) {
-        let ids = halves.removeValue(forKey: name)?.ids.sorted() ?? []
+        let all = halves[name]?.ids.sorted() ?? []
+        let ids = all.prefix { $0 <= last }
+        guard !ids.isEmpty else { return tell(.decided(name, outcome, count: 0)) }
+        let later = all.dropFirst(ids.count)
+        halves[name] = later.first.map { Half(first: $0, since: time, ids: Set(later)) }
+        if !later.isEmpty { tell(.prepared(name)) }
         for id in ids {
             names[id] = nil
             guard outcome != .rollback, var message = messages[id] else {
@@ -188,6 +206,22 @@ struct HeldMessages: Sendable {
 extension HeldMessages {
     /// Whether a saved state has nothing to say of it.
     var isEmpty: Bool { messages.count == 0 && awaiting == nil }
+
+    /// The messages that entries up to this one have added, as they are now.
+    ///
+    /// It stands in for a lost state at that entry: who applies the later entries to it ends with
+    /// the same messages as this replica.
+    func added(through index: LogIndex) -> HeldMessages {
+        var older = HeldMessages()
+        messages.visit { message in
+            guard message.id >> 20 <= index.rawValue, older.add(message) else { return false }
+            if let name = names[message.id], let half = halves[name] {
+                older.join(message.id, name, Half(first: half.first, since: half.since))
+            }
+            return true
+        }
+        return older
+    }
 
     /// The bytes for a saved state.
     ///

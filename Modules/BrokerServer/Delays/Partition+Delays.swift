@@ -119,7 +119,7 @@ extension Partition {
         else { return nil }
         return ProduceRefusal(
             .policyViolation,
-            "the broker holds as many delayed messages as its delayed_messages_max allows"
+            "the broker holds as many or as large delayed messages as delayed_messages_max allows"
         )
     }
 }

@@ -11,7 +11,8 @@ import RecordBatch
 /// Writes records that the broker itself has made, such as dead letters, to any topic.
 ///
 /// Nobody's rights are looked at here, and no header is acted on. The topic's `max.message.bytes`
-/// does not count: a dead letter is larger than the message that it was.
+/// does not count: a dead letter is larger than the message that it was. In a compacted topic a
+/// letter without a key gets one.
 /// - Thread: the event loop of its shard.
 final class RecordWriter {
     private unowned let broker: Broker
@@ -36,15 +37,12 @@ final class RecordWriter {
         }
         guard !info.name.isInternal else { return completion(.invalidTopicException) }
         // Compaction would drop a record without a key.
-        guard
-            !broker.metadata.cluster.configs(of: info).isCompacted
-                || records.allSatisfy({ $0.key != nil })
-        else { return completion(.invalidRecord) }
+        let needsKeys = broker.metadata.cluster.configs(of: info).isCompacted
         var builder = RecordBatchBuilder()
         let now = broker.unixMilliseconds
         for record in records {
             builder.append(
-                key: record.key,
+                key: record.key ?? (needsKeys ? Self.key(ofLetter: record) : nil),
                 value: record.value,
                 headers: record.headers,
                 timestamp: now
@@ -55,6 +53,16 @@ final class RecordWriter {
         }
         let place = Int(spread.magnitude % UInt(info.partitions.count))
         send(builder.build(), to: info.partitions[place].group, completion)
+    }
+
+    /// A key that no other dead letter has; `martlet dead-letters retry` knows its beginning.
+    private static func key(ofLetter record: Record) -> [UInt8] {
+        let parts = [
+            MartletHeader.deadLetterTopic, MartletHeader.deadLetterPartition,
+            MartletHeader.deadLetterID, MartletHeader.deadLetterOffset,
+            MartletHeader.deadLetterGroup,
+        ].compactMap { record.headers.text(of: $0) }
+        return Array((["martlet-no-key"] + parts).joined(separator: "/").utf8)
     }
 
     private func send(

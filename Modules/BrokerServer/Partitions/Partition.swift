@@ -369,12 +369,16 @@ extension Partition: StateMachine {
         producers.lose(index: index.rawValue)
         // Nobody knows how new the records are that there are.
         let open = LogHistory.Segment(end: offset, bytes: 0, maxTimestamp: .max, time: -1)
-        let state = PartitionState(
+        var state = PartitionState(
             highWatermark: offset,
             acceptedTarget: acceptedTarget,
             history: LogHistory(start: first, ended: [], open: open),
             producers: producers
         )
+        // The entries that follow only move these messages, and do not add them again.
+        if let held = delays?.held.added(through: index), !held.isEmpty {
+            state.sections[.delays] = { held.encoded() }
+        }
         return state.encoded()
     }
 

@@ -95,6 +95,25 @@ import Testing
         }
         #expect(refusal?.error == .messageTooLarge)
     }
+
+    @Test func `headers and histories without end are not read into memory`() throws {
+        var many = SampleRecord("a", ["martlet-due-at": "1"])
+        for number in 0..<DelayRules.headersMax { many.headers["\(number)"] = "" }
+        #expect(try admit(SampleRecord.batch([many])).get().held == nil)
+        many.headers["martlet-commit"] = "a"
+        let large = SampleRecord(String(repeating: "a", count: 20_000), ["martlet-commit": "a"])
+        for (record, words) in [(many, "1000 headers"), (large, "more than 10000")] {
+            let refusal = #expect(throws: ProduceRefusal.self) {
+                try admit(SampleRecord.batch([record], codec: .gzip)).get()
+            }
+            #expect(refusal?.reason.hasSuffix(words) == true)
+        }
+        let history = "early" + String(repeating: "\n", count: 5_000) + "late"
+        let failed = SampleRecord("", ["martlet-retry": "x", "martlet-retry-history": history])
+        var record = Record(key: nil, value: nil, headers: failed.recordHeaders)
+        _ = try rules.request(of: &record, now: now)
+        #expect(record.headers.text(of: "martlet-retry-history") == "late\n\(now) x")
+    }
 }
 
 /// The index of held messages.
@@ -138,6 +157,30 @@ import Testing
         #expect(ids.map { held.messages[$0]?.due } == [9, nil, 9])
         #expect(held.messages[ids[2]]?.position == UInt32(DelayNote.start + move.head().count + 40))
         #expect(held.firstNeededEntry == 12 && held.weight == 2 && held.names.isEmpty)
+    }
+
+    @Test func `what stands in for a lost state leads to the same messages`() throws {
+        func half(_ name: String) -> DelayNote.Step {
+            .add(.prepared, due: 1, name: name, length: 9)
+        }
+        let ids = (0..<3).map { UInt64(10 << 20 | $0) }
+        let later: [[DelayNote.Step]] = [
+            ids.map { .move(id: $0, length: 9) }, [half("a"), half("b")],
+            [.decide(name: "a", .commit, last: ids[0]), .decide(name: "c", .rollback)],
+        ]
+        func replay(_ held: inout HeldMessages) throws {
+            for (place, steps) in later.enumerated() {
+                try take(DelayNote(time: 1, steps: steps), at: LogIndex(20 + UInt64(place)), &held)
+            }
+        }
+        var held = HeldMessages()
+        try take(DelayNote(time: 1, steps: ["a", "b", "c"].map(half)), at: 10, &held)
+        try replay(&held)
+        #expect(held.count(.delayed) == 1 && held.halves["a"]?.ids == [21 << 20])
+        var other = try #require(HeldMessages.read(held.added(through: 15).encoded()))
+        #expect(other.messages.count == 2)
+        try replay(&other)
+        #expect(other.encoded() == held.encoded())
     }
 
     @Test func `pages and queue do what a plain list does`() {

@@ -7,6 +7,8 @@ import RecordBatch
 struct SampleRecord: Equatable {
     var value: String
     var headers: [String: String]
+    /// Only of a record that was read.
+    var key: String?
     var offset: Int64 = -1
     var timestamp: Int64 = 1_000
 
@@ -59,6 +61,7 @@ struct SampleRecord: Equatable {
                     let name = String(decoding: header.key, as: UTF8.self)
                     one.headers[name] = String(decoding: header.value ?? [], as: UTF8.self)
                 }
+                one.key = record.key.map { String(decoding: $0, as: UTF8.self) }
                 one.offset = header.baseOffset.rawValue + Int64(record.offsetDelta)
                 one.timestamp = header.baseTimestamp + record.timestampDelta
                 records.append(one)

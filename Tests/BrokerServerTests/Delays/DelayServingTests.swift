@@ -40,6 +40,23 @@ import Testing
         }
     }
 
+    /// Lets the disk count as full, while it has room for the broker's own entries.
+    private func fillDisk(of broker: TestBroker, _ client: TestClient) async throws {
+        struct AtOnce: DiskExecutor {
+            func run(_ job: @escaping @Sendable () -> Void) { job() }
+        }
+        let files = broker.files
+        files.setCapacity(1 << 30)
+        try await broker.reference.run {
+            $0.manager.watchDisk(
+                DiskLimits(lowPercent: 100, fullPercent: 100),
+                reserve: DiskReserve(in: TestBroker.path, bytes: 0, files),
+                on: AtOnce()
+            )
+        }
+        #expect(try await write([SampleRecord("refused")], client).error == 56)
+    }
+
     @discardableResult
     private func write(
         _ records: [SampleRecord],
@@ -141,8 +158,9 @@ import Testing
         try await broker.stop()
     }
 
-    @Test(arguments: ["delete", "compact"])
-    func `a message outlives its segment, whose files go`(policy: String) async throws {
+    @Test(arguments: [("delete", false), ("compact", false), ("delete", true)])
+    func `a message outlives its segment, whose files go`(policy: String, isFull: Bool) async throws
+    {
         var broker = try await TestBroker.start()
         let configs = ["cleanup.policy": policy, "min.cleanable.dirty.ratio": "0"]
         try await create("t", configs, at: broker)
@@ -151,6 +169,7 @@ import Testing
         let index = LogIndex(
             UInt64(try #require(await list(client).messages.first).messageId) >> 20
         )
+        if isFull { try await fillDisk(of: broker, client) }
         try await broker.reference.run { broker in
             (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
             let partition = broker.shard.table.partition("t", 0)
@@ -165,6 +184,17 @@ import Testing
         }) {
             try await Task.sleep(for: .milliseconds(5))
         }
+        // A replica that gets a blank state must learn of the message, too.
+        let count = try await broker.reference.run { broker in
+            let blank = broker.shard.table.partition("t", 0)?.blankState(
+                after: index,
+                at: 2,
+                from: 2
+            )
+            let section = blank.flatMap { PartitionState($0, producersMax: 10) }?.sections[.delays]
+            return section.flatMap { HeldMessages.read($0()) }?.messages.count
+        }
+        #expect(count == 1)
         try await broker.stop()
         broker = try await TestBroker.start(after: broker)
         await broker.waitForLeaders(of: "t")
@@ -272,6 +302,97 @@ import Testing
         ] {
             #expect(broker.log.texts.contains { $0.contains(words) }, "\(words)")
         }
+        try await broker.stop()
+    }
+
+    @Test func `a late answer does not decide the next half message of its name`() async throws {
+        final class Asked: Sendable { let answers = Mutex<[@Sendable (HalfAnswer) -> Void]>([]) }
+        let asked = Asked()
+        let broker = try await TestBroker.start(change: {
+            $0.delays.checks["shop"] = { _, answer in asked.answers.withLock { $0.append(answer) } }
+        })
+        try await create(
+            "t",
+            ["martlet.half.check": "shop", "martlet.half.check.ms": "100"],
+            at: broker
+        )
+        let client = try await broker.client()
+        try await write([SampleRecord("first", ["martlet-prepare": "x"])], client)
+        while asked.answers.withLock({ $0.isEmpty }) { try await Task.sleep(for: .milliseconds(5)) }
+        try await broker.reference.run {
+            var bytes: [UInt8] = []
+            StoredMessage.append(Record(key: nil, value: [1]), to: &bytes)
+            let steps: [DelayNote.Step] = [
+                .decide(name: "x", .rollback),
+                .add(.prepared, due: 0, name: "x", length: bytes.count),
+            ]
+            // The answer comes when these are appended, and not applied yet.
+            asked.answers.withLock { $0[0] }(.rollback)
+            $0.shard.table.partition("t", 0)?.propose(steps, bytes) { _ in }
+        }
+        while !broker.log.texts.contains(where: { $0.contains("x of t-0 is rolled back") }) {
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        #expect(try await list(client).preparedCount == 1)
+        try await broker.stop()
+    }
+
+    @Test func `half messages from a clock that was ahead are decided in time`() async throws {
+        let broker = try await TestBroker.start()
+        let configs = [
+            "martlet.half.check.max": "1", "martlet.half.outcome": "rollback",
+            "martlet.half.check.ms": "100",
+        ]
+        try await create("t", configs, at: broker)
+        let client = try await broker.client()
+        try await broker.reference.run {
+            var (note, bytes) = (DelayNote(time: $0.unixMilliseconds + 86_400_000), [UInt8]())
+            StoredMessage.append(Record(key: nil, value: [1]), to: &bytes)
+            note.steps = [.add(.prepared, due: 0, name: "ahead", length: bytes.count)]
+            let replica = $0.shard.table.partition("t", 0)?.replica
+            #expect(replica?.append(.note(note.head() + bytes)) == nil)
+        }
+        try await write([SampleRecord("b", ["martlet-prepare": "behind"])], client)
+        while try await list(client).preparedCount > 0 {
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        #expect(broker.log.texts.contains { $0.contains("ahead of t-0 is rolled back") })
+        try await broker.stop()
+    }
+
+    @Test func `a letter without a key gets one in a compacted topic`() async throws {
+        let broker = try await TestBroker.start()
+        try await create("dead", ["cleanup.policy": "compact"], at: broker)
+        try await create(
+            "t",
+            ["martlet.retry.max": "0", "martlet.dead.letter.topic": "dead"],
+            at: broker
+        )
+        let client = try await broker.client()
+        var builder = RecordBatchBuilder()
+        for key in [nil, nil, Array("own".utf8)] {
+            let headers = [Record.Header(name: "martlet-retry", text: "")]
+            builder.append(key: key, value: [1], headers: headers, timestamp: 1)
+        }
+        _ = try await ServingTests.produce(client, "t", ByteBuffer(bytes: builder.build()))
+        let keys = try await read(3, of: "dead", client).compactMap(\.key)
+        #expect(Set(keys).count == 3 && keys.last == "own")
+        #expect(keys.first?.hasPrefix("martlet-no-key/t/0/") == true)
+        try await broker.stop()
+    }
+
+    @Test func `large messages reach the limit sooner`() async throws {
+        let broker = try await TestBroker.start(change: { $0.delays.messagesMax = 20 })
+        try await create("t", at: broker)
+        let client = try await broker.client()
+        let large = SampleRecord(String(repeating: "a", count: 41_000), ["martlet-prepare": "a"])
+        #expect(try await write([large], client).error == 0)
+        #expect(try await write([large], client).error == KafkaError.policyViolation.rawValue)
+        try await write([SampleRecord("", ["martlet-rollback": "a"])], client)
+        #expect(
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.delays?.held.weight }
+                == 0
+        )
         try await broker.stop()
     }
 
