@@ -32,6 +32,8 @@ final class ConsumerGroupCoordinator {
     var removeShareState:
         (_ group: String, _ topics: [TopicID], _ completion: @escaping (KafkaError?) -> Void) ->
             Void = { $2(nil) }
+    /// How many requests are changing the offsets of each share group: nobody may join meanwhile.
+    var shareOffsetChanges: [String: Int] = [:]
 
     private let eventLoop: any EventLoop
     private let settings: ConsumerGroupSettings

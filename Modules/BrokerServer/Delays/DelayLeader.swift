@@ -139,7 +139,7 @@ extension DelayLeader {
         // What was moved since the disks are full would win nothing by another move.
         let isUrgent = fullSince.map { oldest <= $0 } ?? false
         if !isUrgent, let lastMove, now - lastMove.time < Self.movePause,
-            partition.appliedBytes &- lastMove.bytes < UInt64(held.bytes)
+            writtenBytes &- lastMove.bytes < UInt64(held.bytes)
         {
             return
         }
@@ -171,9 +171,12 @@ extension DelayLeader {
         }
     }
 
+    /// The bytes of records and notes since the process started, without those of moves.
+    private var writtenBytes: UInt64 { partition.appliedBytes &+ partition.noteBytes }
+
     private func endMove(isDone: Bool) {
         isMoving = false
-        if isDone { lastMove = (service.now(), partition.appliedBytes) }
+        if isDone { lastMove = (service.now(), writtenBytes) }
     }
 }
 

@@ -28,16 +28,20 @@ extension Partition {
     }
 
     /// Takes a committed command.
-    func applyToDelays(_ command: LogCommand, _ row: EntryRow) {
+    ///
+    /// - Returns: whether it is a note that moves messages.
+    func applyToDelays(_ command: LogCommand, _ row: EntryRow) -> Bool {
         if case .endSegment = command {
             delays?.held.endSegment(at: row.index, offset: row.baseOffset)
         }
         guard case .note(let bytes) = command, let (note, headBytes) = DelayNote.read(bytes[...])
-        else { return }
+        else { return false }
         makeDelays().take(note, headBytes: headBytes, row)
-        guard let producer = note.producer else { return }
+        if case .move = note.steps.first { return true }
+        guard let producer = note.producer else { return false }
         producers.commit(producer, index: row.index.rawValue, baseOffset: -1, timestamp: note.time)
         answerDuplicates(of: producer, baseOffset: -1)
+        return false
     }
 
     /// Goes on from a saved state; false if its section cannot be read.

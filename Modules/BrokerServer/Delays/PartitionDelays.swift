@@ -73,7 +73,7 @@ final class PartitionDelays {
         guard ticks % 10 == 0 else { return }
         let first = held.firstNeededEntry
         // Files may have stayed only for messages that have gone or moved since.
-        if first != needed { partition.replica?.forgetRecords() }
+        if first != needed { partition.forgetEntries() }
         needed = first
     }
 }

@@ -13,7 +13,7 @@ struct LogHistory: Equatable, Sendable {
     struct Segment: Equatable, Sendable {
         /// The offset after its last record.
         var end: Offset
-        /// The bytes of its batches.
+        /// The bytes of its batches and notes.
         var bytes: UInt64
         /// The largest timestamp of its records in Unix milliseconds; -1 without records.
         var maxTimestamp: Int64
@@ -57,6 +57,12 @@ struct LogHistory: Equatable, Sendable {
         bytes &+= UInt64(row.length)
     }
 
+    /// Counts a committed note, which has bytes and no offsets.
+    mutating func appendNote(bytes count: UInt64) {
+        open.bytes &+= count
+        bytes &+= count
+    }
+
     /// Takes a committed command.
     ///
     /// - Parameter end: the offset that the next record after it takes.
@@ -68,7 +74,10 @@ struct LogHistory: Equatable, Sendable {
             if ended.last?.time == Self.unknownTime {
                 for place in ended.indices { ended[place].time = min(ended[place].time, time) }
             }
-            if open.bytes > 0 {
+            if end <= start {
+                // It has only notes and deleted records: the state that is saved now replaces it.
+                bytes &-= open.bytes
+            } else if open.bytes > 0 {
                 var segment = open
                 segment.time = time
                 ended.append(segment)

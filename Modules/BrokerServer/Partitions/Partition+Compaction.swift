@@ -14,6 +14,8 @@ struct CleaningNotes {
     var goal: Offset = 0
     /// How many came to nothing since the last one that did not.
     var attempts = 0
+    /// The latest segments of nothing but notes that have ended since: their offset and bytes.
+    var noteSegments: (offset: Offset, bytes: UInt64) = (-1, 0)
 }
 
 /// How a replica keeps only the latest record of each key.
@@ -29,6 +31,22 @@ extension Partition {
             before: log.entriesStartOffset,
             leaving: log.cleanedBytes
         )
+    }
+
+    /// Learns that the open segment ends; called before the history does.
+    func noteEndForCleaning() {
+        guard history.openCount == 0 else { return }
+        let (offset, bytes) = cleaning.noteSegments
+        let before = offset == history.open.end ? bytes : 0
+        cleaning.noteSegments = (history.open.end, before &+ history.open.bytes)
+    }
+
+    /// Where a log without new records is cleaned again, since it has more notes than records.
+    private func endBehindNotes(in replica: Replica) -> Offset? {
+        let (offset, bytes) = cleaning.noteSegments
+        let log = replica.log
+        return log.hasCleanedRecords && offset == log.entriesStartOffset && bytes > log.cleanedBytes
+            ? offset : nil
     }
 
     /// A cleaning that is due now; nil if none is.
@@ -58,7 +76,7 @@ extension Partition {
                 stable: lastStableOffset,
                 bytesLeft: replica.log.cleanedBytes,
                 now: now
-            )
+            ) ?? endBehindNotes(in: replica)
         else {
             cleaning.dueSince = nil
             return nil

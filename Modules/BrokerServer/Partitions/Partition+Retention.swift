@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Model
+import NIOCore
 import RaftHost
 import RaftLog
 
@@ -26,6 +27,34 @@ extension Partition {
         observer?.logIsTooLong(of: self)
     }
 
+    /// Counts a committed note towards the size of its segment and of the log.
+    func countNote(_ row: EntryRow) {
+        let bytes = UInt64(row.length)
+        history.appendNote(bytes: bytes)
+        noteBytes &+= bytes
+        if leadership.isLeader { proposedBytes &+= bytes }
+    }
+
+    /// Lets the files go that hold nothing that is still wanted, also if they hold only notes.
+    ///
+    /// The replica by itself looks for such files only when the first offset has risen.
+    func forgetEntries() {
+        guard let replica else { return }
+        guard history.start == replica.log.entriesStartOffset, !replica.log.hasCleanedRecords
+        else { return replica.forgetRecords() }
+        guard noteBytes > 0 || delays != nil, let loop = observer?.eventLoop else { return }
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        // If this fails, the next saved state leads here again.
+        replica.directory.trim(
+            identity.group,
+            below: history.start,
+            upTo: replica.lastDispensableEntry
+        ) { _ in
+            // An idle log must know where it begins.
+            loop.execute { bound.value.replica?.log.adoptBeginning() }
+        }
+    }
+
     /// Ends a segment or forgets records, if it is time; called once a second.
     ///
     /// - Parameter now: Unix milliseconds.
@@ -41,7 +70,8 @@ extension Partition {
                 for: log,
                 now: now,
                 noticed: noticed,
-                stable: lastStableOffset
+                stable: lastStableOffset,
+                hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty
             )
         else { return false }
         if case .endSegment = command {

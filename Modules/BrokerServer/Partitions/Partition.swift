@@ -42,6 +42,8 @@ public final class Partition {
     private(set) var appliedBytes: UInt64 = 0
     /// The same for what lies before the last stable offset.
     private(set) var stableBytes: UInt64 = 0
+    /// The same for the notes that count towards segments.
+    var noteBytes: UInt64 = 0
     /// What was written while this replica led, and read from it, since the history's last look.
     var traffic = Traffic()
     /// The largest batch that a producer may send; the topic's `max.message.bytes`.
@@ -288,8 +290,14 @@ extension Partition: StateMachine {
     /// Takes a command, or an accepted target, which may stand beside a change of members.
     private func accept(_ row: EntryRow, _ bytes: [UInt8]) {
         if let command = LogCommand(row, bytes) {
-            applyToDelays(command, row)
-            if case .endSegment = command { openNoticed = nil }
+            // Moved messages were counted when they came. A move follows a trim, and must not lead
+            // to the next one.
+            let isMove = applyToDelays(command, row)
+            if case .note = command, !isMove { countNote(row) }
+            if case .endSegment = command {
+                openNoticed = nil
+                noteEndForCleaning()
+            }
             history.apply(command, at: row.baseOffset)
             applyToShares(command)
             return producers.trim(before: history.start)
@@ -382,8 +390,11 @@ extension Partition: StateMachine {
         return state.encoded()
     }
 
-    /// Lets segments be larger than their states.
-    public func savedState(bytes: Int) { retention.stateBytes = UInt64(bytes) }
+    /// Lets segments be larger than their states, and the notes before the state go.
+    public func savedState(bytes: Int) {
+        retention.stateBytes = UInt64(bytes)
+        forgetEntries()
+    }
 
     /// Goes on from a saved state.
     public func restore(_ snapshot: [UInt8], index: LogIndex) -> Bool {
@@ -399,7 +410,7 @@ extension Partition: StateMachine {
         producers = state.producers
         groups?.restore(state.groups())
         transactionalIDs?.restore(state.groups())
-        savedState(bytes: snapshot.count)
+        retention.stateBytes = UInt64(snapshot.count)
         return true
     }
 }

@@ -105,11 +105,13 @@ struct Retention: Equatable, Sendable {
     ///   - now: Unix milliseconds.
     ///   - noticed: since when the open segment is known to have records, by this leader's clock.
     ///   - stable: the last stable offset: a segment with an open transaction stays.
+    ///   - hasNotes: whether the open segment may have nothing but notes.
     func command(
         for log: LogHistory,
         now: Int64,
         noticed: Int64,
-        stable: Offset = Offset(.max)
+        stable: Offset = Offset(.max),
+        hasNotes: Bool = false
     ) -> LogCommand? {
         if let offset = offsetToKeep(log, now, stable), offset > log.start { return .trim(offset) }
         guard log.open.bytes > 0 else { return nil }
@@ -121,7 +123,8 @@ struct Retention: Equatable, Sendable {
         let isOld = now - began >= segmentMilliseconds || isExpired(log.open.maxTimestamp, now)
         // Old timestamps do not end one with every record.
         let isOver = isOld && now - noticed >= Self.segmentMillisecondsMin
-        let isWorthless = log.start >= log.open.end
+        // Notes alone do not end one every second: each end costs a saved state.
+        let isWorthless = log.start >= log.open.end && (!hasNotes || log.open.maxTimestamp >= 0)
         return isOver || (isWorthless && now - noticed >= Self.worthlessMillisecondsMin)
             ? .endSegment(time: now) : nil
     }

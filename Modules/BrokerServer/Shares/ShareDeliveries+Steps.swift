@@ -60,6 +60,14 @@ struct ShareStep: Equatable, Sendable {
         if let event { counts[event, default: 0] += run.count }
     }
 
+    /// Frees records of which their member has never heard: that was no try.
+    mutating func takeBack(_ run: ShareRun) {
+        var run = run
+        run.deliveries -= 1
+        // How the try before has ended is not known any more, so a last one goes alone.
+        add(run.with(.waiting(until: 0, after: run.deliveries > 0 ? .expired : .none)))
+    }
+
     /// Ends a delivery that came to nothing: the records wait, or are given up.
     fileprivate mutating func fail(
         _ run: ShareRun,
@@ -119,12 +127,15 @@ extension ShareDeliveries {
 
     /// Locks for a member what is free in some batches.
     ///
-    /// - Parameter batches: all that the log has from `offset` up to the last of them. Offsets
-    ///   that none of them has were cleaned away.
+    /// - Parameters:
+    ///   - batches: all that the log has from `offset` up to the last of them. Offsets that none
+    ///     of them has were cleaned away.
+    ///   - lockEnd: when the locks end; an uptime.
     func acquire(
         _ batches: [ShareBatch],
         from offset: Int64,
         for wish: ShareWish,
+        until lockEnd: Int64,
         _ rules: ShareRules,
         _ now: ShareTime
     ) -> ShareStep {
@@ -134,11 +145,10 @@ extension ShareDeliveries {
         free.reverse()
         var room = room(rules)
         if wish.isExact { room.locks = min(room.locks, wish.recordsMax) }
-        let length = rules.lockMilliseconds
         let lock = ShareLock(
             holder: wish.holder,
-            milliseconds: length,
-            end: now.uptime + Int64(length)
+            milliseconds: rules.lockMilliseconds,
+            end: lockEnd
         )
         var (step, taken) = (ShareStep(), Int64(0))
         for batch in batches where taken < wish.recordsMax {
@@ -229,7 +239,10 @@ extension ShareDeliveries {
     /// Ends the locks of a member that leaves.
     func release(from holder: UInt64, _ rules: ShareRules, _ now: ShareTime) -> ShareStep {
         var step = ShareStep()
-        for run in runs where run.lock?.holder == holder { step.fail(run, .closed, rules, now) }
+        for run in runs {
+            guard let lock = run.lock, lock.holder == holder else { continue }
+            if lock.isUnheard { step.takeBack(run) } else { step.fail(run, .closed, rules, now) }
+        }
         return step
     }
 

@@ -118,6 +118,34 @@ extension ShareExchange {
         broker.metadata.cluster.groupSettings(of: session.group).shareRecordLockDurationMs
     }
 
+    /// So little of a lock's time is not worth telling: the network takes as much; milliseconds.
+    private static let delayMin: Int64 = 100
+
+    /// Lets the locks begin of which the member hears now, and takes the others out of the answer.
+    ///
+    /// The answer has waited for all partitions, and one of them may have a new leader meanwhile.
+    /// So only as much time is promised as is left since the commit.
+    ///
+    /// - Returns: how long all locks in the answer last at least; milliseconds.
+    func handOverLocks() -> Int32 {
+        let (now, name) = (broker.shard.shares.now.uptime, session.group)
+        let isGone = session.isClosed || request.connection.isClosed
+        var least = Int64(lockMilliseconds)
+        for (index, outcome) in outcomes.enumerated() {
+            let (locked, delay) = (outcome.find.locked, now - outcome.find.since)
+            guard let lock = locked.first?.lock else { continue }
+            let left = Int64(lock.milliseconds) - (delay < Self.delayMin ? 0 : delay)
+            let isHeard = !isGone && left >= Self.delayMin
+            if isHeard { least = min(least, left) } else { outcomes[index].find = ShareFind() }
+            guard let group = outcome.find.group else { continue }
+            broker.tell(group) { broker in
+                guard let leader = broker.shard.shares.leaders[group] else { return }
+                (isHeard ? leader.handOver : leader.takeBack)(locked, name)
+            }
+        }
+        return Int32(least)
+    }
+
     /// The outcomes by topic.
     var topics: [(id: UniqueID, outcomes: [Outcome])] {
         let byTopic = Dictionary(grouping: outcomes, by: \.place.topic)

@@ -30,6 +30,7 @@ enum ShareHandlers {
         let session: ShareSession
         do throws(KafkaError) {
             guard (0...1).contains(body.shareAcquireMode),
+                !hasRepetition(named.filter { !$0.1.isEmpty }.map(\.0)),
                 epoch != 0 || named.allSatisfy({ $0.1.isEmpty })
             else { throw .invalidRequest }
             session = try self.session(body.groupId, body.memberId, epoch, request)
@@ -67,7 +68,11 @@ enum ShareHandlers {
         let body = try ShareAcknowledgeRequest(reading: &reader, version: request.version)
         let epoch = body.shareSessionEpoch
         let session: ShareSession
+        let places = body.topics.flatMap { topic in
+            topic.partitions.map { SharePlace(topic: topic.topicId, partition: $0.partitionIndex) }
+        }
         do throws(KafkaError) {
+            guard !hasRepetition(places) else { throw .invalidRequest }
             session = try self.session(body.groupId, body.memberId, epoch, request)
         } catch { return request.refuse(error, as: ShareAcknowledgeResponse.self) }
         // Answers keep their order, so this one would wait as long as a fetch before it.
@@ -86,6 +91,11 @@ enum ShareHandlers {
         }
         if epoch == -1 { exchange.releaseAll() }
         exchange.end()
+    }
+
+    /// Whether a partition is named twice: each time could cost a pass over all its open records.
+    private static func hasRepetition(_ places: [SharePlace]) -> Bool {
+        places.count > 1 && Set(places).count < places.count
     }
 
     /// The session of a request, if the client may have one.
@@ -143,7 +153,7 @@ extension ShareHandlers {
 
     private static func answerFetch(_ exchange: ShareExchange) {
         var (response, leaders) = (ShareFetchResponse(), CurrentLeaders())
-        response.acquisitionLockTimeoutMs = exchange.lockMilliseconds
+        response.acquisitionLockTimeoutMs = exchange.handOverLocks()
         response.responses = exchange.topics.map { id, outcomes in
             var topic = Fetched()
             topic.topicId = id

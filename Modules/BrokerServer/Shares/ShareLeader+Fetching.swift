@@ -1,6 +1,7 @@
 import Metadata
 import Model
 import NIOCore
+import RaftLog
 import RecordBatch
 
 /// What a fetch has got in one partition.
@@ -10,7 +11,13 @@ struct ShareFind: Sendable {
     /// Whole batches, which may have other records than those that were locked.
     var records = ByteBuffer()
     /// The offsets that were locked for the member.
+    ///
+    /// The locks last until the leader is told to hand them over or to take them back.
     var locked: [ShareRun] = []
+    /// The uptime when the locks were committed: a new leader may count their time from then on.
+    var since: Int64 = 0
+    /// The Raft group whose leader has given them; nil if its term is over.
+    var group: RaftGroupID?
 }
 
 // How records get to members.
@@ -81,6 +88,7 @@ extension ShareLeader {
             offsets,
             from: offset,
             for: wish,
+            until: service.makeUnheardEnd(),
             rules,
             service.now
         )
@@ -99,7 +107,7 @@ extension ShareLeader {
         var (isDecided, early) = (false, ShareFind?.none)
         let found = find
         let isTaken = take(step, of: wish.group) { [self] error in
-            let find = error == .none ? handOver(found, to: wish) : ShareFind(error: error)
+            let find = committed(found, of: wish.group, error)
             if isDecided { completion(find) } else { early = find }
         }
         decided(isTaken ? find : early ?? ShareFind())
@@ -107,22 +115,46 @@ extension ShareLeader {
         if let early { completion(early) }
     }
 
-    /// Lets locks begin now, when the member hears of them: their commit may have taken long.
-    ///
-    /// - Returns: what the member still holds.
-    private func handOver(_ find: ShareFind, to wish: ShareWish) -> ShareFind {
-        guard let deliveries = table.groups[wish.group] else { return ShareFind() }
-        var find = find
-        let now = service.now
-        find.locked = find.locked.flatMap { given in
-            deliveries.runs(from: given.first, through: given.last).compactMap { run in
-                guard var lock = run.lock, lock == given.lock else { return nil }
-                lock.end = now.uptime + Int64(lock.milliseconds)
-                return run.with(.locked(lock))
-            }
+    /// What is left of locks of which their member has not heard yet.
+    private func stillUnheard(_ locked: [ShareRun], of group: String) -> [ShareRun] {
+        guard let deliveries = table.groups[group] else { return [] }
+        return locked.flatMap { given in
+            deliveries.runs(from: given.first, through: given.last).filter { $0.lock == given.lock }
         }
-        table.groups[wish.group]?.apply(find.locked)
+    }
+
+    /// What a member may hear once the note of its locks has come to an end.
+    private func committed(_ find: ShareFind, of group: String, _ error: KafkaError) -> ShareFind {
+        guard error == .none else {
+            // The log may take nothing now: the locks end by themselves.
+            handOver(find.locked, of: group)
+            return ShareFind(error: error)
+        }
+        var find = find
+        (find.locked, find.since) = (stillUnheard(find.locked, of: group), service.now.uptime)
+        find.group = partition?.identity.group
         return find.locked.isEmpty ? ShareFind() : find
+    }
+
+    /// Lets locks begin now, when the member hears of them: its answer may have taken long.
+    func handOver(_ locked: [ShareRun], of group: String) {
+        let now = service.now
+        let begun: [ShareRun] = stillUnheard(locked, of: group).compactMap { run in
+            guard var lock = run.lock else { return nil }
+            lock.end = now.uptime + Int64(lock.milliseconds)
+            return run.with(.locked(lock))
+        }
+        table.groups[group]?.apply(begun)
+    }
+
+    /// Frees records of which their member will never hear, without counting a try.
+    func takeBack(_ locked: [ShareRun], of group: String) {
+        var step = ShareStep()
+        for run in stillUnheard(locked, of: group) { step.takeBack(run) }
+        guard !step.changes.isEmpty else { return }
+        // If the log takes nothing, the locks end by themselves.
+        if !take(step, of: group, completion: { _ in }) { handOver(locked, of: group) }
+        offer(to: group)
     }
 
     /// The offsets of batches, and which of them members do not get.

@@ -202,6 +202,7 @@ extension ShareOffsetHandlers {
         if let error = refusal(of: group, .read, request) { return refuse(error) }
         var (response, ids) = (AlterShareGroupOffsetsResponse(), [TopicID]())
         var (questions, places) = ([ShareOffsetQuestion](), [(topic: Int, partition: Int)]())
+        var seen = Set<RaftGroupID>()
         for asked in body.topics {
             let found = topic(named: asked.topicName, request)
             var topic = Altered()
@@ -215,6 +216,7 @@ extension ShareOffsetHandlers {
                     guard let known = info.partition(PartitionID(wanted.partitionIndex)) else {
                         throw .unknownTopicOrPartition
                     }
+                    guard seen.insert(known.group).inserted else { throw .invalidRequest }
                     ids.append(info.topicID)
                     places.append((response.responses.count, topic.partitions.count))
                     questions.append(
@@ -232,15 +234,21 @@ extension ShareOffsetHandlers {
         }
         let answer = { request.answer { response.write(to: &$0, version: request.version) } }
         guard !questions.isEmpty else { return answer() }
-        // The group hears of the topics first, so that its deletion finds all that it has left.
-        changeTopics(of: group, adding: ids.once(by: \.self), broker) { error in
-            if let error { return refuse(error) }
-            broker.shareOffsets.ask(questions) { answers in
-                for (place, answer) in zip(places, answers) {
-                    response.responses[place.topic].partitions[place.partition].errorCode =
-                        answer.errorCode
+        withoutJoins(to: group, broker) { end in
+            // The group hears of the topics first, so that its deletion finds all that it has left.
+            changeTopics(of: group, adding: ids.once(by: \.self), broker) { error in
+                if let error {
+                    end()
+                    return refuse(error)
                 }
-                answer()
+                broker.shareOffsets.ask(questions) { answers in
+                    for (place, answer) in zip(places, answers) {
+                        response.responses[place.topic].partitions[place.partition].errorCode =
+                            answer.errorCode
+                    }
+                    end()
+                    answer()
+                }
             }
         }
     }
@@ -267,20 +275,49 @@ extension ShareOffsetHandlers {
             }
             response.responses.append(result)
         }
-        summary(of: group, broker) { summary in
-            if case .failure(let error) = summary { return refuse(error) }
-            guard (try? summary.get())?.isEmpty == true else { return refuse(.nonEmptyGroup) }
-            broker.shareOffsets.delete(group, in: known.map(\.topic)) { errors in
-                for (one, error) in zip(known, errors) {
-                    response.responses[one.place].errorCode = error.rawValue
-                }
-                let gone = zip(known, errors).filter { $1 == .none }.map(\.0.topic.topicID)
-                changeTopics(of: group, removing: gone, broker) { error in
-                    // The offsets are gone; a member that has joined since needs its topics.
-                    if let error, error != .nonEmptyGroup { return refuse(error) }
-                    request.answer { response.write(to: &$0, version: request.version) }
+        withoutJoins(to: group, broker) { end in
+            let finish = { (error: KafkaError?) in
+                end()
+                if let error { return refuse(error) }
+                request.answer { response.write(to: &$0, version: request.version) }
+            }
+            summary(of: group, broker) { summary in
+                // Fetches can leave offsets under a name that the coordinator does not know.
+                let isUnknown = summary == .failure(.groupIDNotFound)
+                if case .failure(let error) = summary, !isUnknown { return finish(error) }
+                if (try? summary.get())?.isEmpty == false { return finish(.nonEmptyGroup) }
+                broker.shareOffsets.delete(group, in: known.map(\.topic)) { errors, wasKnown in
+                    for (one, error) in zip(known, errors) {
+                        response.responses[one.place].errorCode = error.rawValue
+                    }
+                    guard !isUnknown else {
+                        let isAbsent = !wasKnown && errors.allSatisfy { $0 == .none }
+                        return finish(isAbsent ? .groupIDNotFound : nil)
+                    }
+                    let gone = zip(known, errors).filter { $1 == .none }.map(\.0.topic.topicID)
+                    changeTopics(of: group, removing: gone, broker, then: finish)
                 }
             }
         }
+    }
+
+    /// Lets nobody join a group until `work` calls what it is given.
+    ///
+    /// A member that came after the check that the group is empty would lose its locks.
+    private static func withoutJoins(
+        to group: String,
+        _ broker: Broker,
+        _ work: @escaping (_ end: @escaping () -> Void) -> Void
+    ) {
+        let shard = broker.shard(coordinating: group)
+        func count(_ change: Int, then: @escaping () -> Void) {
+            broker.ask(shard) { broker, answer in
+                broker.shard.coordinator.countShareOffsetChanges(change, of: group)
+                answer(true)
+            } then: { (_: Bool) in
+                then()
+            }
+        }
+        count(1) { work { count(-1) {} } }
     }
 }

@@ -48,12 +48,13 @@ final class ShareOffsets {
         askNext()
     }
 
-    /// Has all partitions of some topics forget a group; the completion gets an error for each
-    /// topic.
+    /// Has all partitions of some topics forget a group.
+    ///
+    /// The completion gets an error for each topic, and whether any partition knew the group.
     func delete(
         _ group: String,
         in topics: [TopicInfo],
-        completion: @escaping ([KafkaError]) -> Void
+        completion: @escaping ([KafkaError], _ wasKnown: Bool) -> Void
     ) {
         let questions = topics.flatMap(\.partitions).map {
             ShareOffsetQuestion(group: $0.group, shareGroup: group, action: .delete)
@@ -65,7 +66,8 @@ final class ShareOffsets {
                     defer { rest = rest.dropFirst(topic.partitions.count) }
                     return rest.prefix(topic.partitions.count).first { $0.error != .none }?.error
                         ?? .none
-                }
+                },
+                answers.contains { $0.startOffset >= 0 }
             )
         }
     }
@@ -108,7 +110,7 @@ extension Broker {
     /// Lets the deletion of a share group reach the partitions that it has read.
     func serveShares() {
         shard.coordinator.removeShareState = { [unowned self] group, topics, completion in
-            shareOffsets.delete(group, in: topics.compactMap { metadata.topic($0) }) { errors in
+            shareOffsets.delete(group, in: topics.compactMap { metadata.topic($0) }) { errors, _ in
                 // Clients try again after this one.
                 completion(errors.allSatisfy { $0 == .none } ? nil : .coordinatorNotAvailable)
             }
@@ -156,13 +158,19 @@ extension ShareLeader {
             guard table.groups[group] != nil || table.groups.count < ShareTable.groupsMax else {
                 return ended(.policyViolation)
             }
+            let wanted = ShareDeliveries(at: max(offset, partition.history.start.rawValue))
+            guard table.groups[group] != wanted || partition.shares.groups[group] != wanted else {
+                return log.confirmLeader(completion: ended)
+            }
             write(.begin(offset), of: group, completion: ended)
         case .delete:
             // The note that has removed it may not be committed yet.
-            guard table.groups[group] != nil || partition.shares.groups[group] != nil else {
+            guard let known = table.groups[group] ?? partition.shares.groups[group] else {
                 return log.confirmLeader(completion: ended)
             }
-            write(.remove, of: group, completion: ended)
+            write(.remove, of: group) {
+                completion(ShareOffsetAnswer(errorCode: $0.rawValue, startOffset: known.start))
+            }
         }
     }
 }

@@ -22,6 +22,11 @@ struct ShareLock: Equatable, Sendable {
     var end: Int64 = 0
     /// Whether a former leader gave it; this is not in the log.
     var isInherited = false
+
+    /// Whether its member has not heard of it yet, so that its time does not run.
+    ///
+    /// Then `end` lies in the far future, and tells it from all other locks.
+    var isUnheard: Bool { end > .max / 2 }
 }
 
 /// Offsets that follow each other, with which a share group has come equally far.

@@ -33,6 +33,7 @@ final class ShareService {
     private let logger: Logger
     private let counters: [ShareEvent: CounterMetric]
     private var nextFetch: UInt64 = 0
+    private var unheardEnd = Int64.max
     private var lines = LineBudget<Line>()
 
     private enum Line { case tooManyGroups, deadLetters }
@@ -84,6 +85,12 @@ final class ShareService {
         return ShareFetchID(shard: shard?.others.number ?? 0, number: nextFetch)
     }
 
+    /// The end of a lock of which its member has not heard yet; each time another one.
+    func makeUnheardEnd() -> Int64 {
+        unheardEnd -= 1
+        return unheardEnd
+    }
+
     /// Has a fetch look again, after what is being done now.
     func wake(_ fetch: ShareFetchID) {
         guard let others = shard?.others else { return }
@@ -117,10 +124,13 @@ extension BrokerLogLines {
         _ unlogged: Int,
         _ logger: Logger
     ) {
+        // Their coordinators may not know them, and then no tool lists them.
+        let names = partition.shares.groups.keys.shuffled().prefix(20).sorted()
         logger.warning(
             """
             Share group \(group.debugDescription) gets nothing of \
-            \(partition.topic)-\(partition.id): \(ShareLeader.tooManyGroups)\(more(unlogged))
+            \(partition.topic)-\(partition.id): \(ShareLeader.tooManyGroups). Among them are \
+            \(names.map(\.debugDescription).joined(separator: ", "))\(more(unlogged))
             """,
             metadata: [
                 "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",

@@ -22,6 +22,8 @@ final class ShareSession {
     private(set) var places: [SharePlace] = []
     /// The number of the next request.
     private(set) var epoch: Int32 = 1
+    /// Whether the member has ended it, and so wants no more records.
+    private(set) var isClosed = false
     private let counts: SharedLimits
     private let totalMax: Int
 
@@ -56,6 +58,7 @@ final class ShareSession {
         else { throw .shareSessionNotFound }
         if epoch == -1 {
             service.sessions[key] = nil
+            session.isClosed = true
         } else {
             guard epoch == session.epoch else { throw .invalidShareSessionEpoch }
             session.epoch = epoch == .max ? 1 : epoch + 1

@@ -28,7 +28,15 @@ import Testing
                 isExact: isExact
             )
             let batches = log.filter { $0.last >= next.offset }
-            let step = deliveries.acquire(batches, from: next.offset, for: wish, rules, now)
+            let end = now.uptime + Int64(rules.lockMilliseconds)
+            let step = deliveries.acquire(
+                batches,
+                from: next.offset,
+                for: wish,
+                until: end,
+                rules,
+                now
+            )
             deliveries.apply(step.changes)
             return step.changes.filter { $0.lock != nil }.map {
                 "\($0.first)-\($0.last)x\($0.deliveries)"

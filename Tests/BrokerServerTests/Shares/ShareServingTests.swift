@@ -14,7 +14,7 @@ import Testing
 @Suite struct ShareServingTests {
     private static let long: Int32 = 60_000
 
-    private func start(
+    func start(
         shards: Int = 1,
         partitions: Int32 = 1,
         group: [String: String] = [:],
@@ -32,7 +32,7 @@ import Testing
         return (broker, client)
     }
 
-    private func commit(_ command: MetadataCommand, _ broker: TestBroker) async throws {
+    func commit(_ command: MetadataCommand, _ broker: TestBroker) async throws {
         try await broker.reference.run { _ = ($0.controllers as? TestController)?.commit(command) }
         let version = try await broker.reference.run { $0.metadata.version }
         try await eventually {
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    private func configure(_ broker: TestBroker, _ settings: [String: String]) async throws {
+    func configure(_ broker: TestBroker, _ settings: [String: String]) async throws {
         let id = try #require(
             try await broker.reference.run { $0.metadata.topic(named: "t")?.topicID }
         )
@@ -48,7 +48,7 @@ import Testing
         try await commit(.setTopicConfigs(TopicConfigChange(topicID: id, configs: configs)), broker)
     }
 
-    private func eventually(_ condition: () async throws -> Bool) async throws {
+    func eventually(_ condition: () async throws -> Bool) async throws {
         let end = ContinuousClock.now + .seconds(60)
         while try await !condition() {
             try #require(ContinuousClock.now < end, "not within 60 s")
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    private func produce(
+    func produce(
         _ client: TestClient,
         _ batch: ByteBuffer,
         to partition: Int32 = 0,
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// Sends a fetch, and returns when it waits.
-    private func park(_ member: ShareMember, _ partitions: [Int32], _ broker: TestBroker)
+    func park(_ member: ShareMember, _ partitions: [Int32], _ broker: TestBroker)
         async throws
         -> EventLoopFuture<ByteBuffer>
     {
@@ -83,7 +83,7 @@ import Testing
         return answer
     }
 
-    private func got(_ answer: EventLoopFuture<ByteBuffer>) async throws -> [String] {
+    func got(_ answer: EventLoopFuture<ByteBuffer>) async throws -> [String] {
         ShareMember.got(
             try TestClient.decode(try await answer.get(), .shareFetch, 2, ShareFetchResponse.self)
         )

@@ -51,6 +51,10 @@ extension ConsumerGroupCoordinator {
         _ kind: ModernGroupKind,
         completion: @escaping (Result<MemberAnswer, GroupRefusal>) -> Void
     ) {
+        if kind == .share, beat.epoch == MemberHeartbeat.joining, shareOffsetChanges[id] != nil {
+            let text = "The offsets of the group are being changed."
+            return completion(.failure(GroupRefusal(.coordinatorLoadInProgress, text)))
+        }
         switch partition(ofMembersOf: id) {
         case .success(let partition): partition.heartbeat(id, kind, beat, completion: completion)
         case .failure(let error): completion(.failure(GroupRefusal(error)))

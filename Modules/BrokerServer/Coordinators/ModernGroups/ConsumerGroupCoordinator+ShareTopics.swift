@@ -35,6 +35,12 @@ extension ConsumerGroupCoordinator {
         }
     }
 
+    /// Notes that a change of a share group's offsets begins (1) or has ended (-1).
+    func countShareOffsetChanges(_ change: Int, of id: String) {
+        let count = shareOffsetChanges[id, default: 0] + change
+        shareOffsetChanges[id] = count > 0 ? count : nil
+    }
+
     /// Deletes a share group without members: first its state in the partitions, then the group.
     func deleteShareGroup(
         _ live: LiveModernGroup,

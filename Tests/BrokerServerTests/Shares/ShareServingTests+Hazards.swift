@@ -1,0 +1,295 @@
+import KafkaProtocol
+import Metadata
+import Model
+import NIOCore
+import RaftHost
+import RaftLog
+import Testing
+
+@testable import BrokerServer
+
+/// Tells of commits only when it is allowed to.
+private final class SlowLog: ShareLog {
+    let honest: any ShareLog
+    var isSlow = true
+    var late: [() -> Void] = []
+
+    init(_ honest: any ShareLog) { self.honest = honest }
+
+    func write(_ note: ShareNote, completion: @escaping (KafkaError) -> Void) -> Bool {
+        honest.write(note) { [self] error in
+            if isSlow { late.append { completion(error) } } else { completion(error) }
+        }
+    }
+
+    func confirmLeader(completion: @escaping (KafkaError) -> Void) {
+        honest.confirmLeader(completion: completion)
+    }
+}
+
+// Slow commits, and clients that misbehave.
+extension ShareServingTests {
+    private func stall(_ number: Int32, _ broker: TestBroker) async throws {
+        try await broker.reference.run { broker in
+            guard let leader = broker.shard.table.partition("t", number)?.leadShares() else {
+                return
+            }
+            leader.log = SlowLog(leader.log)
+        }
+    }
+
+    private func waitForStall(_ number: Int32, notes: Int, _ broker: TestBroker) async throws {
+        try await eventually {
+            try await broker.reference.run {
+                ($0.shard.table.partition("t", number)?.shareLeader?.log as? SlowLog)?.late.count
+            } == notes
+        }
+    }
+
+    private func resume(_ number: Int32, _ broker: TestBroker) async throws {
+        try await broker.reference.run { broker in
+            let leader = broker.shard.table.partition("t", number)?.shareLeader
+            guard let log = leader?.log as? SlowLog else { return }
+            log.isSlow = false
+            for completion in log.late { completion() }
+        }
+    }
+
+    private func endAllLocks(_ broker: TestBroker) async throws {
+        try await broker.reference.run { broker in
+            var later = broker.shard.shares.now
+            later.uptime += 3_600_000
+            for leader in broker.shard.shares.leaders.values { leader.tick(later) }
+        }
+    }
+
+    private func startWithCoordinator() async throws -> (TestBroker, TestClient) {
+        let (broker, client) = try await start()
+        var find = FindCoordinatorRequest()
+        find.key = "g"
+        _ = try await client.call(.findCoordinator, 1, find, FindCoordinatorResponse.self)
+        await broker.waitForLeaders(of: TopicName.consumerOffsets.text)
+        try await produce(client, testBatch(["a", "b"]))
+        return (broker, client)
+    }
+
+    private func alter(_ offsets: [Int64], _ client: TestClient) async throws -> [Int16] {
+        let request = ShareRequests.alter("g", "t", offsets.map { (0, $0) })
+        typealias Response = AlterShareGroupOffsetsResponse
+        return try await client.call(.alterShareGroupOffsets, 0, request, Response.self)
+            .responses.flatMap(\.partitions).map(\.errorCode)
+    }
+
+    @Test func `a lock does not end before its member has heard of it`() async throws {
+        let (broker, client) = try await start(topic: ["martlet.retry.max": "0"])
+        try await produce(client, testBatch(["a"]))
+        try await stall(0, broker)
+        let waiting = try await park(try await ShareMember("1", broker), [0], broker)
+        try await waitForStall(0, notes: 2, broker)
+        try await endAllLocks(broker)
+        try await resume(0, broker)
+        #expect(try await got(waiting) == ["ax1"])
+        try await broker.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func `records that never reach a member cost no try`(endsSession: Bool) async throws {
+        let (broker, client) = try await start(topic: ["martlet.retry.max": "0"])
+        try await produce(client, testBatch(["a"]))
+        try await stall(0, broker)
+        let gone = try await ShareMember("1", broker)
+        _ = try await park(gone, [0], broker)
+        try await waitForStall(0, notes: 2, broker)
+        if endsSession {
+            gone.requests.epoch = -1
+            _ = gone.client.send(
+                TestClient.frame(.shareAcknowledge, 2, gone.requests.acknowledge([]))
+            )
+        } else {
+            await gone.client.close()
+        }
+        try await eventually { try await broker.reference.run { $0.shard.shares.sessions.isEmpty } }
+        try await resume(0, broker)
+        #expect(try await ShareMember("2", broker).fetch(wait: 20_000) == ["ax1"])
+        try await broker.stop()
+    }
+
+    @Test func `an answer that waits for a slow partition promises no lock that may be over`()
+        async throws
+    {
+        let (broker, client) = try await start(
+            partitions: 2,
+            group: ["share.record.lock.duration.ms": "1000"]
+        )
+        try await produce(client, testBatch(["a"]))
+        try await produce(client, testBatch(["b"]), to: 1)
+        try await stall(1, broker)
+        let member = try await ShareMember("1", broker)
+        let waiting = member.client.send(
+            TestClient.frame(.shareFetch, 2, member.requests.fetch([0, 1]))
+        )
+        try await waitForStall(1, notes: 2, broker)
+        try await eventually {
+            try await broker.reference.run {
+                $0.shard.table.partition("t", 0)?.shares.groups["g"]?.runs.count
+            } == 1
+        }
+        // The time of the first partition's lock has to pass.
+        try await Task.sleep(for: .milliseconds(1_100))
+        try await resume(1, broker)
+        #expect(try await got(waiting) == ["bx1"])
+        #expect(try await ShareMember("2", broker).fetch(wait: 20_000) == ["ax1"])
+        try await broker.stop()
+    }
+
+    @Test func `a partition cannot be acknowledged twice in one request`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch(["a"]))
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch() == ["ax1"])
+        var request = member.requests.acknowledge([.init(0...Int64.max, .gap)])
+        request.topics += request.topics
+        typealias Response = ShareAcknowledgeResponse
+        let answer = try await member.client.call(.shareAcknowledge, 2, request, Response.self)
+        #expect(answer.errorCode == KafkaError.invalidRequest.rawValue)
+        let fetch = member.requests.fetch([0, 0], saying: [.init(0, .gap)])
+        #expect(try await member.call(fetch).errorCode == KafkaError.invalidRequest.rawValue)
+        try await broker.stop()
+    }
+
+    @Test func `an offset is written once, however often it is set`() async throws {
+        let (broker, client) = try await startWithCoordinator()
+        let written = {
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.noteBytes }
+        }
+        #expect(try await alter([1, 2], client) == [0, KafkaError.invalidRequest.rawValue])
+        let before = try await written()
+        #expect(try await alter([1], client) == [0])
+        #expect(try await written() == before && before != 0)
+        try await broker.stop()
+    }
+
+    @Test func `offsets under a name that no coordinator knows can be deleted`() async throws {
+        let (broker, client) = try await startWithCoordinator()
+        #expect(try await ShareMember("1", broker).fetch().count == 2)
+        for expected in [KafkaError.none, .groupIDNotFound] {
+            let request = ShareRequests.delete("g", "t")
+            typealias Response = DeleteShareGroupOffsetsResponse
+            let answer = try await client.call(.deleteShareGroupOffsets, 0, request, Response.self)
+            #expect(answer.errorCode == expected.rawValue)
+        }
+        try await broker.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func `nobody joins a group while its offsets are changed`(deletes: Bool) async throws {
+        let (broker, client) = try await startWithCoordinator()
+        #expect(try await alter([1], client) == [0])
+        try await stall(0, broker)
+        let frame =
+            deletes
+            ? TestClient.frame(.deleteShareGroupOffsets, 0, ShareRequests.delete("g", "t"))
+            : TestClient.frame(.alterShareGroupOffsets, 0, ShareRequests.alter("g", "t", [(0, 2)]))
+        let changed = client.send(frame)
+        try await waitForStall(0, notes: 1, broker)
+        var beat = ShareGroupHeartbeatRequest()
+        (beat.groupId, beat.memberId, beat.subscribedTopicNames) = ("g", "a", ["t"])
+        let other = try await broker.client()
+        let join = {
+            try await other.call(.shareGroupHeartbeat, 1, beat, ShareGroupHeartbeatResponse.self)
+                .errorCode
+        }
+        #expect(try await join() == KafkaError.coordinatorLoadInProgress.rawValue)
+        try await resume(0, broker)
+        _ = try await changed.get()
+        #expect(try await join() == 0)
+        try await broker.stop()
+    }
+
+    @Test func `notes of share groups count towards the size of the log`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch(["a"]))
+        let size = {
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.history.bytes ?? 0 }
+        }
+        let before = try await size()
+        #expect(try await ShareMember("1", broker).fetch() == ["ax1"])
+        let after = try await size()
+        #expect(after > before)
+        try await broker.stop()
+        let again = try await TestBroker.start(after: broker)
+        await again.waitForLeaders(of: "t")
+        #expect(
+            try await again.reference.run { $0.shard.table.partition("t", 0)?.history.bytes }
+                == after
+        )
+        try await again.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func `files of nothing but notes go, and a message that waits outlives them`(hasRecord: Bool)
+        async throws
+    {
+        let (broker, client) = try await start(
+            topic: ["martlet.delay.enable": "true", "retention.bytes": "0"]
+        )
+        if hasRecord { try await produce(client, testBatch(["old"])) }
+        try await produce(
+            client,
+            SampleRecord.batch([SampleRecord("late", ["martlet-delay": "1h"])])
+        )
+        let large = String(repeating: "x", count: 600_000)
+        for name in ["a", "b", "c", "d"] {
+            try await produce(
+                client,
+                SampleRecord.batch([SampleRecord(large, ["martlet-prepare": name])])
+            )
+            try await produce(
+                client,
+                SampleRecord.batch([SampleRecord("", ["martlet-rollback": name])])
+            )
+        }
+        try await eventually {
+            try await broker.reference.run { broker in
+                guard let partition = broker.shard.table.partition("t", 0) else { return false }
+                // The entries up to the first large message are gone.
+                return partition.replica?.log.firstIndex ?? 0 > 4
+            }
+        }
+        try await broker.stop()
+        let again = try await TestBroker.start(after: broker)
+        await again.waitForLeaders(of: "t")
+        try await again.reference.all {
+            let now = $0.shard.delays.now
+            $0.shard.delays.now = { now() + 7_200_000 }
+        }
+        #expect(try await ShareMember("1", again).fetch(wait: 60_000) == ["latex1"])
+        try await again.stop()
+    }
+
+    @Test func `a compacted log without new records is cleaned of its notes`() async throws {
+        let (broker, client) = try await start(topic: ["cleanup.policy": "compact"])
+        try await produce(client, SampleRecord.batch([SampleRecord("a")]))
+        func clean() async throws {
+            let last = try await broker.reference.run { broker in
+                let partition = broker.shard.table.partition("t", 0)
+                partition?.endSegment(now: broker.unixMilliseconds)
+                return partition?.replica?.log.lastIndex ?? 0
+            }
+            try await eventually {
+                try await broker.reference.run {
+                    $0.shard.table.partition("t", 0)?.replica?.log.firstIndex ?? 0
+                } > last
+            }
+        }
+        try await clean()
+        let member = try await ShareMember("1", broker)
+        for count in 1...3 {
+            #expect(try await member.fetch() == ["ax\(count)"])
+            #expect(try await member.say(.init(0, .release)) == KafkaError.none)
+        }
+        try await clean()
+        #expect(try await member.fetch() == ["ax4"])
+        try await broker.stop()
+    }
+}
