@@ -91,7 +91,7 @@ http_tls: false
 insecure_http: false
 
 # The web page and its API at listeners.http; see martlet-console(7). It is a Kafka client of the
-# cluster: where clients log in, its visitors do, and they have the same rights.
+# cluster. Where clients log in, its visitors do, and they have the same rights.
 console:
   # Whether it is there. default: true
   enabled: true

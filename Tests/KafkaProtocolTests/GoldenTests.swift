@@ -196,7 +196,9 @@ private struct GoldenCheck {
         "DescribeClusterResponse.damagedCopies", "DescribeClusterResponse.releasedBrokers",
         "DescribeClusterResponse.crowdedDirectories", "DescribeClusterResponse.missingDirectories",
         "DescribeClusterResponse.hangingTransactions",
-        "DescribeClusterResponse.isPartial",
+        "DescribeClusterResponse.isPartial", "DescribeClusterRequest.includeCertificates",
+        "DescribeClusterResponse.brokersWithoutListener", "DescribeClusterResponse.daemons",
+        "DescribeChangesResponse.dropped",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
     ]
 

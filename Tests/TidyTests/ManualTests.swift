@@ -212,7 +212,7 @@ import Testing
             try run(["bash", "-c", script, "bash"] + words).output
                 .trimmingCharacters(in: .newlines)
         }
-        #expect(try complete("to") == "topic")
+        #expect(try complete("to") == "top topic")
         #expect(try complete("topic", "de") == "describe delete")
         #expect(try complete("topic", "create", "orders", "--pa") == "--partitions")
         #expect(try complete("bench", "--no") == "--no-idempotence")

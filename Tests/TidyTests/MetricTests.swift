@@ -5,9 +5,8 @@ import Testing
 @Suite struct MetricTests {
     let repository = Repository.here
     /// The files of the list.
-    static let lists = ["", "+Security", "+Topics", "+Transactions"].map {
-        "Modules/Telemetry/MetricNames\($0).swift"
-    }
+    static let lists = Repository.here.files(under: "Modules/Telemetry", suffix: ".swift")
+        .filter { $0.contains("/MetricNames") }
 
     /// The constants of the list with their texts, by reading `static let a = MetricName("b", ...`.
     private func names() -> [(constant: String, text: String)] {

@@ -41,6 +41,13 @@ import Testing
         return .refused(TestClient.frame(api, version, request), words)
     }
 
+    /// As many series as fit into a request.
+    static func ofActivity(_ api: ApiKey) -> Outcome {
+        var request = DescribeActivityRequest()
+        request.series = Array(repeating: DescribeActivityRequest.WantedSeries(), count: 30_000)
+        return refused(api, request, "exceeds its limit")
+    }
+
     static func outcome(of api: ApiKey) -> Outcome {
         switch api {
         case .produce, .fetch, .alterPartitionReassignments, .listPartitionReassignments:
@@ -57,6 +64,7 @@ import Testing
             ofTopics(api)
         case .alterConfigs, .incrementalAlterConfigs: ofConfigs(api)
         case .createAcls, .deleteAcls: ofRules(api)
+        case .describeActivity: ofActivity(api)
         case .shareFetch, .shareAcknowledge:
             refused(
                 api,
