@@ -74,6 +74,8 @@ public struct ActivityNotes: Sendable {
     /// The topics by name.
     public var topics: [String: Topic] = [:]
     /// What the groups have committed that are coordinated here.
+    ///
+    /// For a share group: the ends of the partitions that are led here, less its lag.
     public var commits: [Reader: OffsetNotes] = [:]
     /// What is counted of the whole broker, beside its traffic and latency.
     public var levels: [Measure: Double] = [:]
@@ -92,7 +94,7 @@ public struct ActivityNotes: Sendable {
             sum.ends.add(other.ends)
             return sum
         }
-        commits.merge(other.commits) { $1 }
+        for (reader, offsets) in other.commits { commits[reader, default: .init()].add(offsets) }
         levels.merge(other.levels, uniquingKeysWith: +)
     }
 }

@@ -100,6 +100,13 @@ extension ClusterTests {
                 #expect(try await run("group delete q") == "deleted group 'q'\n")
                 try await run("group reset new jobs --to latest --share --yes")
                 #expect(try await run("group list --kind share") == "new\n")
+                // Partitions in which a group has not begun.
+                try await run("produce jobs --partition 1", input: "d\n")
+                try await run("group reset part jobs/0 --to 1 --share --yes")
+                try await run("group config part share.auto.offset.reset=earliest")
+                #expect(try await run("group describe part").contains("lag          3\n"))
+                try await run("group config part share.auto.offset.reset=latest")
+                #expect(try await run("group reset part --to earliest --yes").contains("set 2 "))
             }
         }
 

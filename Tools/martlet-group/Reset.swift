@@ -20,6 +20,7 @@ struct Reset: ToolCommand {
             a file are topic,partition,offset, as `describe --export` prints them.
 
             A share group gets every record from the new offset on again, also those that were done.
+            If no topic is named, --to sets all partitions of its topics.
             """
     )
 
@@ -140,6 +141,10 @@ struct Reset: ToolCommand {
         // By topic, so that each is looked for once.
         var topics = Dictionary(grouping: names, by: \.topic).mapValues {
             Set($0.map { Int32?.some($0.partition) })
+        }
+        if kind == .share, case .position = target {
+            // Else it would begin where its settings say in partitions that it has not read yet.
+            topics = topics.mapValues { _ in [nil] }
         }
         for place in places { topics[place.topic, default: []].insert(place.partition) }
         var found: [PartitionName] = []

@@ -151,6 +151,15 @@ struct AlertRule {
             advice: "Other copies repair it. Replace the disk if it happens again."
         ),
         AlertRule(
+            name: "DeadLettersWait",
+            severity: .warning,
+            patience: "10m",
+            expression: "rate(\(MetricName.shareRecords.text)"
+                + "{event=\"dead_letter_failed\"}[5m]) > 0",
+            summary: "{{ $labels.instance }} cannot write the dead letters of a share group",
+            advice: "journalctl -u brokerd there says why. Create the topic if it is missing."
+        ),
+        AlertRule(
             name: "CertificateExpiresSoon",
             severity: .warning,
             patience: "10m",

@@ -36,7 +36,28 @@ extension Shard {
         close()
         notes.levels[.logBytes] = Double(logBytes)
         notes.commits = commits()
+        addShareGroups(to: &notes)
         return notes
+    }
+
+    /// Notes for each share group the offset that lies its lag before the end of the partition.
+    ///
+    /// So its lag is found like that of other groups. Its start offset would not do: records behind
+    /// it may be done.
+    private func addShareGroups(to notes: inout ActivityNotes) {
+        var room = Self.notedOffsetsMax
+        for leader in shares.leaders.values {
+            guard let partition = leader.partition, partition.shares.groups.count <= room else {
+                continue
+            }
+            room -= partition.shares.groups.count
+            let end = partition.highWatermark.rawValue
+            for (group, deliveries) in partition.shares.groups {
+                let reader = ActivityNotes.Reader(group: group, topic: partition.topic)
+                notes.commits[reader, default: OffsetNotes()]
+                    .add(end - deliveries.lag(behind: end), of: partition.id)
+            }
+        }
     }
 
     private func commits() -> [ActivityNotes.Reader: OffsetNotes] {

@@ -44,6 +44,8 @@ enum ShareEvent: String, CaseIterable, Sendable {
     /// Given up, in a topic without dead letters.
     case dropped
     case deadLetter = "dead_letter"
+    /// A try to write dead letters that has failed; it is repeated.
+    case deadLetterFailed = "dead_letter_failed"
 }
 
 /// What a leader has decided; nothing of it has happened yet.

@@ -96,6 +96,17 @@ final class ShareExchange {
         } catch { ended(error) }
     }
 
+    /// Lets the group begin in partitions, whether or not a fetch gets as far as to them.
+    ///
+    /// Else it would have no lag there, and with `latest` skip what is written until their turn.
+    func beginGroup(in places: Set<SharePlace>) {
+        let name = session.group
+        for place in places {
+            guard case .success(let group) = group(of: place) else { continue }
+            broker.tell(group) { $0.shard.table.partition(of: group)?.leadShares()?.begin(name) }
+        }
+    }
+
     /// Frees what the member holds in the partitions of its session, which ends.
     func releaseAll() {
         let (name, holder) = (session.group, session.holder)

@@ -28,12 +28,14 @@ enum ShareHandlers {
             topic.partitions.map { SharePlace(topic: topic.topicId, partition: $0) }
         }
         let session: ShareSession
+        var added = Set(named.map(\.0))
         do throws(KafkaError) {
             guard (0...1).contains(body.shareAcquireMode),
                 !hasRepetition(named.filter { !$0.1.isEmpty }.map(\.0)),
                 epoch != 0 || named.allSatisfy({ $0.1.isEmpty })
             else { throw .invalidRequest }
             session = try self.session(body.groupId, body.memberId, epoch, request)
+            if !added.isEmpty { added.subtract(session.places) }
             guard epoch == -1 || session.change(adding: named.map(\.0), forgetting: forgotten)
             else {
                 broker.shard.shares.sessions[ObjectIdentifier(request.connection)] = nil
@@ -57,6 +59,7 @@ enum ShareHandlers {
             )
             PendingShareFetch(exchange, wish, wait: .milliseconds(Int64(body.maxWaitMs))).start()
         }
+        if epoch != -1 { exchange.beginGroup(in: added) }
         exchange.end()
     }
 
@@ -109,8 +112,8 @@ enum ShareHandlers {
         guard request.connection.broker.metadata.featureLevel >= FeatureLevel.shareGroups else {
             throw .unsupportedVersion
         }
+        guard let group, ShareTable.isGroupName(group) else { throw .invalidGroupID }
         let lengths = 1...ShareTable.nameBytesMax
-        guard let group, lengths.contains(group.utf8.count) else { throw .invalidGroupID }
         guard let member, lengths.contains(member.utf8.count) else { throw .invalidRequest }
         guard epoch != 0 || request.api == .shareFetch else { throw .invalidShareSessionEpoch }
         return try ShareSession.find(group: group, member: member, epoch: epoch, request.connection)

@@ -1,3 +1,4 @@
+import ActivityLog
 import Metadata
 import Model
 import NIOCore
@@ -133,7 +134,9 @@ extension ShareLeader {
         var find = find
         (find.locked, find.since) = (stillUnheard(find.locked, of: group), service.now.uptime)
         find.group = partition?.identity.group
-        return find.locked.isEmpty ? ShareFind() : find
+        guard !find.locked.isEmpty else { return ShareFind() }
+        partition?.traffic.bytesOut &+= Int64(find.records.readableBytes)
+        return find
     }
 
     /// Lets locks begin now, when the member hears of them: its answer may have taken long.
@@ -181,6 +184,14 @@ extension ShareLeader {
 // MARK: Where a group begins
 
 extension ShareLeader {
+    /// Lets a group begin here, unless it has; a fetch finds out later why that has failed.
+    func begin(_ group: String) {
+        guard let partition, table.groups[group] == nil, !reading.contains(group),
+            table.groups.count < ShareTable.groupsMax
+        else { return }
+        begin(group, rules(of: group), in: partition) { [self] _ in offer(to: group) }
+    }
+
     /// Lets a group begin where its settings say; the completion gets nil if it has a place now.
     private func begin(
         _ group: String,

@@ -21,7 +21,7 @@ enum ShareOffsetHandlers {
         guard request.connection.broker.metadata.featureLevel >= FeatureLevel.shareGroups else {
             return .unsupportedVersion
         }
-        return (1...ShareTable.nameBytesMax).contains(group.utf8.count) ? nil : .invalidGroupID
+        return ShareTable.isGroupName(group) ? nil : .invalidGroupID
     }
 
     /// A topic that the client may read and share groups can.
@@ -109,7 +109,9 @@ extension ShareOffsetHandlers {
                     guard room >= 0 else {
                         return end([], .invalidRequest, "More than \(describedMax) partitions.")
                     }
-                    describe(topics, of: asked.groupId, request) { end($0, .none, nil) }
+                    describe(topics, of: asked.groupId, areOwn: asked.topics == nil, request) {
+                        end($0, .none, nil)
+                    }
                 }
             }
         }
@@ -135,13 +137,20 @@ extension ShareOffsetHandlers {
         return .success(topics.map { ($0.topicName, $0.partitions) })
     }
 
+    /// - Parameter areOwn: whether the group is known to read these topics. If it begins with the
+    ///   earliest record, it then lags behind also where no member has fetched yet.
     private static func describe(
         _ wanted: [(name: String, partitions: [Int32])],
         of group: String,
+        areOwn: Bool,
         _ request: KafkaRequest,
         completion: @escaping ([DescribedTopic]) -> Void
     ) {
         let broker = request.connection.broker
+        var beginning: Int64?
+        if areOwn, case .earliest = broker.shard.shares.rules(of: group, in: nil).reset {
+            beginning = 0
+        }
         var topics: [DescribedTopic] = []
         var (questions, places) = ([ShareOffsetQuestion](), [(topic: Int, partition: Int)]())
         for (name, numbers) in wanted {
@@ -155,7 +164,8 @@ extension ShareOffsetHandlers {
                         ShareOffsetQuestion(
                             group: partition.group,
                             shareGroup: group,
-                            action: .describe
+                            action: .describe,
+                            offset: beginning
                         )
                     )
                     places.append((topics.count, topic.partitions.count))

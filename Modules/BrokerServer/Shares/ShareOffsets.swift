@@ -137,9 +137,12 @@ extension ShareLeader {
         switch question.action {
         case .describe:
             log.confirmLeader { error in
-                guard error == .none, let deliveries = partition.shares.groups[group] else {
-                    return ended(error)
+                // The question may say where the group will begin, if it has not yet.
+                let expected = question.offset.map {
+                    ShareDeliveries(at: max($0, partition.history.start.rawValue))
                 }
+                guard error == .none, let deliveries = partition.shares.groups[group] ?? expected
+                else { return ended(error) }
                 completion(
                     ShareOffsetAnswer(
                         startOffset: deliveries.start,
@@ -149,9 +152,7 @@ extension ShareLeader {
                 )
             }
         case .alter:
-            guard (1...ShareTable.nameBytesMax).contains(group.utf8.count) else {
-                return ended(.invalidGroupID)
-            }
+            guard ShareTable.isGroupName(group) else { return ended(.invalidGroupID) }
             guard let offset = question.offset,
                 (0...partition.highWatermark.rawValue).contains(offset)
             else { return ended(.offsetOutOfRange) }

@@ -35,6 +35,11 @@ final class ShareService {
     private var nextFetch: UInt64 = 0
     private var unheardEnd = Int64.max
     private var lines = LineBudget<Line>()
+    /// The uptime until which nothing more is logged of a group's dead letters.
+    private var quietUntil: [String: Int64] = [:]
+
+    /// The pause between two lines about the dead letters of one group; milliseconds.
+    private static let linePause: Int64 = 600_000
 
     private enum Line { case tooManyGroups, deadLetters }
 
@@ -112,7 +117,13 @@ extension ShareService {
     }
 
     func tellOfDeadLetters(of group: String, in partition: Partition, _ reason: String) {
-        guard let unlogged = lines.take(.deadLetters) else { return }
+        count([.deadLetterFailed: 1])
+        let now = now.uptime
+        guard quietUntil[group] ?? .min <= now, let unlogged = lines.take(.deadLetters) else {
+            return
+        }
+        quietUntil = quietUntil.filter { $0.value > now }
+        quietUntil[group] = now + Self.linePause
         BrokerLogLines.shareDeadLettersWait(group, partition, reason, unlogged, logger)
     }
 }

@@ -34,6 +34,14 @@ struct ShareTable: Equatable, Sendable {
     /// The longest name of a share group or of a member; bytes.
     static let nameBytesMax = 255
 
+    /// Whether a share group may have a name.
+    ///
+    /// Outside ASCII, different bytes can be equal strings. Such names would have coordinators and
+    /// rights of their own, but one place in this table.
+    static func isGroupName(_ name: String) -> Bool {
+        (1...nameBytesMax).contains(name.utf8.count) && name.utf8.allSatisfy { $0 < 0x80 }
+    }
+
     /// Takes a note.
     ///
     /// - Parameter logStart: records may have been deleted since the note was made.

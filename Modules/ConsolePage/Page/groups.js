@@ -66,10 +66,13 @@ export class GroupView extends View {
         colour: place < 0 ? "c0" : colour(place + 1),
       }];
       const { topic, partition, committed: at } = part;
+      // Behind a share group's first open message others may be done: only its lag is painted.
+      const painted = summary.kind === "share" && at != null && part.lag != null
+        ? { ...part, committed: part.high_watermark - part.lag } : part;
       return h("li", { key: `${topic} ${partition}` },
         h("a", { href: link("messages", { topic, partition, start: "offset", at: at ?? 0 }) },
           `${topic} ${partition}`),
-        logPicture(part, pins, longest),
+        logPicture(painted, pins, longest),
         h("span.figure", `lag ${number(part.lag)}`,
           part.missed > 0 && tag(`${number(part.missed)} missed`, "bad")));
     };
@@ -88,6 +91,8 @@ export class GroupView extends View {
       card("Who holds what", null, members.length ? h("ul.members", members.map(memberNode))
         : empty("Nobody is reading now")),
       card("Where it stands", legend([["trimmed", "trimmed"], ["kept", "read"], ["unread", "lag"]]),
+        summary.kind === "share" && h("p.muted",
+          "The pin is at the first message that is not done. The lag shows how many, not which."),
         h("ul.logs.named", partitions.rows.map(row)), this.pager(partitions)),
     ];
   }

@@ -63,7 +63,7 @@ extension ShareServingTests {
         }
     }
 
-    private func startWithCoordinator() async throws -> (TestBroker, TestClient) {
+    func startWithCoordinator() async throws -> (TestBroker, TestClient) {
         let (broker, client) = try await start()
         var find = FindCoordinatorRequest()
         find.key = "g"

@@ -417,7 +417,7 @@ import Testing
                 KafkaError.unknownTopicOrPartition.rawValue,
             ]
         )
-        #expect(try await described(nil) == [[1, 2], [-1, -1]])
+        #expect(try await described(nil) == [[1, 2], [0, 0]])
         let member = try await ShareMember("1", broker)
         #expect(try await member.fetch() == ["bx1", "cx1"])
         #expect(try await member.say(.init(2, .accept)) == KafkaError.none)

@@ -18,6 +18,7 @@ import urllib.request
 BIN, METRICS, PORTS = pathlib.Path(sys.argv[1]), sys.argv[2], sys.argv[3:]
 PLACE = 'instance="a"'
 CERTIFICATE = f'martlet_certificate_expiry_seconds{{{PLACE},certificate="peer"}}'
+LETTERS = f'martlet_share_records_total{{{PLACE},event="dead_letter_failed"}}'
 DAY = 86400
 
 
@@ -65,6 +66,7 @@ STATES = {
         "20m",
         {f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "0x10 1x60"},
     ),
+    "DeadLettersWait": ("20m", {LETTERS: "0+60x60"}),
     "CertificateExpiresSoon": ("15m", {CERTIFICATE: f"{29 * DAY}-60x60"}),
     "CertificateExpiresToday": ("15m", {CERTIFICATE: "300-60x60"}),
     "ProduceFails": ("20m", {requests("ok"): "0+60x60", requests("error"): "0+60x60"}),
@@ -80,6 +82,7 @@ HEALTHY = {
     f"martlet_disk_state{{{PLACE}}}": "0x60",
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
     f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "1x60",
+    LETTERS: "3x60",
     CERTIFICATE: f"{31 * DAY}-60x60",
     requests("ok"): "0+60x60",
     requests("error"): "0x60",

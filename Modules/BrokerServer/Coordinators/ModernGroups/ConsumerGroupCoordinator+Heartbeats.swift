@@ -42,6 +42,12 @@ extension ConsumerGroupCoordinator {
         if let refusal = beat.refusal {
             return answer(ShareGroupHeartbeatResponse(.failure(refusal)))
         }
+        guard ShareTable.isGroupName(request.groupId) else {
+            let text = "A share group's name has 1 to \(ShareTable.nameBytesMax) ASCII characters."
+            return answer(
+                ShareGroupHeartbeatResponse(.failure(GroupRefusal(.invalidGroupID, text)))
+            )
+        }
         take(beat, of: request.groupId, .share) { answer(ShareGroupHeartbeatResponse($0)) }
     }
 

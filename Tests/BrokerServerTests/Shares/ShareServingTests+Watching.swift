@@ -1,0 +1,82 @@
+import ActivityLog
+import KafkaProtocol
+import LogCapture
+import Model
+import NIOCore
+import Telemetry
+import Testing
+
+@testable import BrokerServer
+
+// Where groups begin, and what operators see of them.
+extension ShareServingTests {
+    @Test(arguments: [1, 3], [0, 1] as [Int32])
+    func `a fetch begins the group in all that it names`(shards: Int, records: Int32) async throws {
+        let (broker, client) = try await start(shards: shards, partitions: 3)
+        for number: Int32 in 0..<3 { try await produce(client, testBatch(["a"]), to: number) }
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch([0, 1, 2], records: records).count == Int(records))
+        try await eventually {
+            try await broker.reference.all { broker in
+                broker.shard.table.all.count { $0.shares.groups["g"] != nil }
+            }.reduce(0, +) == 3
+        }
+        try await broker.stop()
+    }
+
+    @Test func `a name that only looks like that of another group is refused`() async throws {
+        let (broker, client) = try await startWithCoordinator()
+        let (name, invalid) = ("\u{212A}1", KafkaError.invalidGroupID.rawValue)
+        let member = try await ShareMember("1", broker)
+        member.requests.group = name
+        #expect(try await member.call(member.requests.fetch()).errorCode == invalid)
+        var beat = ShareGroupHeartbeatRequest()
+        (beat.groupId, beat.memberId, beat.subscribedTopicNames) = (name, "a", ["t"])
+        typealias Joined = ShareGroupHeartbeatResponse
+        let joined = try await client.call(.shareGroupHeartbeat, 1, beat, Joined.self)
+        #expect(joined.errorCode == invalid)
+        let request = ShareRequests.delete(name, "t")
+        typealias Deleted = DeleteShareGroupOffsetsResponse
+        let deleted = try await client.call(.deleteShareGroupOffsets, 0, request, Deleted.self)
+        #expect(deleted.errorCode == invalid)
+        try await broker.stop()
+    }
+
+    @Test func `dead letters that wait are counted each time, and logged once`() async throws {
+        let (broker, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
+        try await produce(client, testBatch(["a"]))
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch() == ["ax1"])
+        #expect(try await member.say(.init(0, .reject)) == KafkaError.none)
+        try await eventually {
+            try await broker.reference.run {
+                $0.metrics.registry.value(.shareRecords, ["event": "dead_letter_failed"]) ?? 0
+            } >= 2
+        }
+        #expect(broker.log.texts.count { $0.contains("are not written yet") } == 1)
+        try await broker.stop()
+    }
+
+    @Test(arguments: [1, 3])
+    func `the history has what a group reads, and its lag`(shards: Int) async throws {
+        let (broker, client) = try await start(shards: shards, partitions: 3)
+        for number: Int32 in 0..<3 {
+            try await produce(client, testBatch(["a", "b", "c"]), to: number)
+            let member = try await ShareMember("\(number)", broker)
+            #expect(try await member.fetch([number]).count == 3)
+            let request = member.requests.acknowledge([.init(1...2, .accept)], in: number)
+            typealias Response = ShareAcknowledgeResponse
+            _ = try await member.client.call(.shareAcknowledge, 2, request, Response.self)
+        }
+        var notes = ActivityNotes()
+        for one in try await broker.reference.all({ $0.shard.takeActivity() }) { notes.add(one) }
+        let traffic = try #require(notes.topics["t"]?.traffic)
+        #expect(traffic.bytesOut == traffic.bytesIn && traffic.bytesOut > 0)
+        let history = MetricHistory()
+        history.record(notes, at: 8_000, after: 2)
+        // Of nine offsets the first one of each partition is not done.
+        let name = SeriesName(.offset, topic: "t", group: "g")
+        #expect(history.snapshot.values(of: name, .seconds, count: 1) == [6])
+        try await broker.stop()
+    }
+}
