@@ -312,7 +312,7 @@ let verbs: [Target] = [
     verb("user", ["KafkaClient", "Model"]),
     verb("topic", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
     verb("group", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
-    verb("dead-letters", ["KafkaClient", "Model", "RecordBatch"]),
+    verb("dead-letters", ["KafkaClient", "KafkaProtocol", "Model", "RecordBatch"]),
     verb("txn", ["KafkaClient", "Model"]),
     verb("delayed", ["KafkaClient", "Model"]),
     verb(

@@ -69,7 +69,7 @@ public struct ActivatorSettings: Equatable, Sendable {
         } else if TopicName(topic) == nil || topic.utf8.count > Self.topicBytesMax {
             reader.problems.add(
                 reader.line("topic"),
-                "topic must be the name of a topic, with at most \(Self.topicBytesMax) letters"
+                "topic must have 1 to \(Self.topicBytesMax) letters, digits, '.', '_' or '-'"
             )
         }
         if let line = reader.line("group"), !(1...255).contains(group.utf8.count) {

@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("topic: t", "a*.yaml", "must be called"), ("topic: a/b", "a.yaml", "name of a topic"),
+        ("topic: t", "a*.yaml", "must be called"), ("topic: a/b", "a.yaml", "digits, '.'"),
         ("group: g", "a.yaml", "topic is missing"),
         ("topic: t\nuser: u", "a.yaml", "password_file"),
         ("topic: t\nuser: u\npassword: p", "a.yaml", "everybody can read"),

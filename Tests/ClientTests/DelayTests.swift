@@ -6,15 +6,26 @@ extension ClientTests {
     struct Delays {
         @Test(arguments: [
             "mixed confluent zstd", "mixed kafka-python gzip", "refused", "retries", "halves",
+            "manual",
         ])
         func `libraries that know nothing of them can use them`(scenario: String) async throws {
+            try await play(scenario)
+        }
+
+        @Test func `half messages and letters that are too large are not sent back`() async throws {
+            let verbs = try ["dead-letters", "delayed"].map { try Places.product("martlet-\($0)") }
+            try await play("letters", verbs: verbs)
+        }
+
+        private func play(_ scenario: String, verbs: [String] = []) async throws {
             let cluster = try #require(ClusterInUse.current)
             let folder = "/" + #filePath.split(separator: "/").dropLast().joined(separator: "/")
             let words = scenario.split(separator: " ").map(String.init)
             let topic = (["delays"] + words).joined(separator: "-")
+            let rest = Array(words[1...]) + verbs
             let result = try await runCommand(
                 Places.python,
-                ["\(folder)/scripts/delays.py", words[0], cluster.bootstrap, topic] + words[1...],
+                ["\(folder)/scripts/delays.py", words[0], cluster.bootstrap, topic] + rest,
                 in: cluster.directory
             )
             #expect(result.isSuccess, "\(result.report)")

@@ -194,6 +194,35 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a restore writes what the topic would not take any more`() async throws {
+            try await TestCluster.run("backup-limits", Self.oneBroker) { cluster in
+                let folder = "\(cluster.directory)/files"
+                let large = String(repeating: "x", count: 3_000) + "\n"
+                try await Self.run("topic", ["create", "jobs"], cluster)
+                try await Self.run("produce", ["jobs"], cluster, input: large)
+                let settings = ["max.message.bytes=2000", "cleanup.policy=compact"]
+                let alter = ["alter", "jobs"] + settings.flatMap { ["--config", $0] }
+                try await Self.run("topic", alter, cluster)
+                try await Self.waitForSettings(settings, of: "jobs", cluster)
+                try await Self.run("backup", ["jobs", "--to", folder], cluster)
+                try await Self.run("restore", [folder, "--as", "copy"], cluster)
+                #expect(try await Self.content("copy", cluster).count == 1)
+                try await Self.waitForSettings(settings, of: "copy", cluster)
+            }
+        }
+
+        /// Waits until a topic has these settings, and none of retention.
+        private static func waitForSettings(
+            _ settings: [String],
+            of topic: String,
+            _ cluster: TestCluster
+        ) async throws {
+            try await eventually("\(topic) has \(settings)") {
+                let text = try await run("topic", ["describe", topic], cluster)
+                return settings.allSatisfy { text.contains($0) } && !text.contains("retention.")
+            }
+        }
+
         /// A backup with a wrong byte is refused, and nothing is created.
         private static func damage(_ folder: String, _ cluster: TestCluster) async throws {
             func verify() async throws -> CommandResult {

@@ -138,7 +138,7 @@ public struct ClusterOptions: ParsableArguments {
             try ContextSecurity(context: context, file: Self.clientFile).apply(to: &options)
         }
         let contact = FirstContact(
-            tool: clientID.replacing("-", with: " "),
+            tool: clientID.replacing("-", with: " ", maxReplacements: 1),
             limit: givenTimeout ?? FirstContact.limit
         )
         let limit = Words.seconds(timeout)

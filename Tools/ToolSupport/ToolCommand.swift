@@ -78,7 +78,7 @@ extension ToolCommand {
         var name = _commandName
         if !name.hasPrefix("martlet") {
             let tool = CommandLine.arguments.first?.split(separator: "/").last ?? "martlet"
-            name = "\(tool.split(separator: "-").joined(separator: " ")) \(name)"
+            name = "\(tool.split(separator: "-", maxSplits: 1).joined(separator: " ")) \(name)"
         }
         Terminal.say("\(name): \(failure.message)")
         if let advice = failure.advice { Terminal.say("  \(advice)") }

@@ -26,15 +26,15 @@ struct List: ToolCommand {
         abstract: "Shows dead letters: from where, how often tried, and why.",
         usage: "martlet dead-letters list <topic> [<option> ...]",
         discussion: """
-            Those that `retry --all` has sent back are left out. --json prints a line for each \
-            letter.
+            Those that `retry --all` has sent back, or could not send, are left out. --json prints \
+            a line for each letter.
             """
     )
 
     @Argument(help: "The dead letter topic.")
     var topic: String
 
-    @Flag(help: "Also show those that `retry --all` has sent back.")
+    @Flag(help: "Also show those that `retry --all` has dealt with.")
     var all = false
 
     @OptionGroup var output: OutputOptions
@@ -48,8 +48,11 @@ struct List: ToolCommand {
         try await cluster.withClient("martlet-dead-letters") { client in
             let letters = LetterTopic(name: topic, client: client)
             var rows: [[String]] = []
-            for (partition, offsets) in try await letters.ranges(withRetried: all) {
-                try await letters.read(offsets, of: partition) { part, _ in
+            var count = 0
+            for range in try await letters.ranges(withRetried: all) {
+                try await letters.read(range.offsets, of: range.partition) { read, _ in
+                    let part = read.filter(range.waits)
+                    count += part.count
                     guard !output.isJSON(cluster) else {
                         for letter in part { try Terminal.put(jsonLine: LetterJSON(letter)) }
                         return
@@ -59,6 +62,10 @@ struct List: ToolCommand {
                 }
             }
             Self.put(&rows)
+            guard count == 0, !output.isJSON(cluster) else { return }
+            Terminal.say(
+                all ? "'\(topic)' has no dead letters" : "no dead letters wait in '\(topic)'"
+            )
         }
     }
 

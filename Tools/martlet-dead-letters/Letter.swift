@@ -33,6 +33,11 @@ struct Letter: Sendable {
         "\(printable(history.topic))/\(history.partition)\(history.offset.map { "@\($0)" } ?? "")"
     }
 
+    /// Whether it is a half message that nobody has decided: to send it back commits it.
+    var isHalf: Bool {
+        history.deliveries == 0 && history.reason.hasPrefix("nobody has decided the half message ")
+    }
+
     /// When it became a dead letter.
     var time: String { Self.time(record.timestamp) }
 
@@ -94,18 +99,31 @@ struct LetterJSON: Encodable {
     }
 }
 
+/// The offsets of one partition in which letters are looked for.
+struct LetterRange {
+    let partition: Int32
+    let offsets: Range<Int64>
+    /// How far `retry --all` has come; before this offset only half messages still wait.
+    let retried: Int64
+
+    /// Whether a letter of this range is still to be dealt with.
+    func waits(_ letter: Letter) -> Bool { letter.place.offset >= retried || letter.isHalf }
+}
+
 /// A dead letter topic, which is read a part at a time.
 struct LetterTopic {
     let name: String
     let client: ClusterClient
 
     /// The consumer group whose offsets say how far `retry --all` has come.
+    ///
+    /// The note of such an offset says from where on half messages may have been left out.
     static let group = "martlet-dead-letters"
 
     /// The offsets of each partition, up to its present end.
     ///
     /// - Parameter withRetried: whether to begin before what `retry --all` has sent back.
-    func ranges(withRetried: Bool) async throws -> [(partition: Int32, offsets: Range<Int64>)] {
+    func ranges(withRetried: Bool) async throws -> [LetterRange] {
         let names = try await client.describe(topic: name).partitions.map {
             PartitionName(name, $0.id)
         }
@@ -114,8 +132,11 @@ struct LetterTopic {
         let ends = try await client.offsets(of: names, at: .latest)
         return names.map { name in
             let end = ends[name] ?? 0
-            let start = max(starts[name] ?? 0, retried[name]?.offset ?? 0)
-            return (name.partition, min(start, end)..<end)
+            let reached = retried[name]?.offset ?? 0
+            let firstHalf = Int64(retried[name]?.note ?? "") ?? reached
+            let start = max(starts[name] ?? 0, min(firstHalf, reached))
+            let offsets = min(start, end)..<end
+            return LetterRange(partition: name.partition, offsets: offsets, retried: reached)
         }
     }
 

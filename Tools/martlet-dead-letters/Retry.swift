@@ -1,5 +1,6 @@
 import ArgumentParser
 import KafkaClient
+import KafkaProtocol
 import Model
 import RecordBatch
 import Synchronization
@@ -20,6 +21,11 @@ struct Retry: ToolCommand {
 
             --all goes on where it ended last time; it keeps that in the offsets of the consumer \
             group martlet-dead-letters. Letters that are named are sent whenever they are named.
+
+            A half message that nobody has decided is left out without --commit-half-messages, \
+            and stays in the list. A letter that its topic refuses, for instance as too large, is \
+            named, and the others are sent; the status is then 1. --all does not try it again: \
+            name it when the topic takes it.
             """
     )
 
@@ -31,6 +37,9 @@ struct Retry: ToolCommand {
 
     @Flag(help: "All letters that `list` shows.")
     var all = false
+
+    @Flag(help: "Also send undecided half messages, which commits them.")
+    var commitHalfMessages = false
 
     @Option(help: ArgumentHelp("Write to this topic instead.", valueName: "topic"))
     var to: String?
@@ -46,59 +55,110 @@ struct Retry: ToolCommand {
         try await cluster.withClient("martlet-dead-letters") { client in
             let source = LetterTopic(name: topic, client: client)
             let sender = await LetterSender(client, to: to)
-            do { try await send(from: source, by: sender) } catch {
+            let halves: Int
+            do {
+                halves = try await all ? sendAll(source, by: sender) : sendNamed(source, by: sender)
+            } catch {
                 await sender.close()
                 throw error
             }
             await sender.close()
-            if sender.counts.isEmpty { Terminal.say("no dead letters to send back") }
+            try conclude(sender, halves: halves)
         }
     }
 
-    private func send(from source: LetterTopic, by sender: LetterSender) async throws {
+    /// Says what was not sent.
+    private func conclude(_ sender: LetterSender, halves: Int) throws {
+        if halves > 0 {
+            Terminal.say(
+                """
+                \(Words.count(halves, "undecided half message")) left out: sending one back \
+                commits it, and needs --commit-half-messages
+                """
+            )
+        }
+        guard sender.refusedCount == 0 else {
+            throw ToolFailure(
+                .refused,
+                "\(Words.count(sender.refusedCount, "dead letter")) could not be sent back",
+                advice: """
+                    Raise max.message.bytes of the topic, or choose another with --to. Then name \
+                    each: martlet dead-letters retry \(topic) LETTER
+                    """
+            )
+        }
+        guard all || halves == 0 else { throw ToolFailure(.refused, "not all were sent back") }
+        if sender.counts.isEmpty, halves == 0 { Terminal.say("no dead letters to send back") }
+    }
+
+    private func isLeftOut(_ letter: Letter) -> Bool { letter.isHalf && !commitHalfMessages }
+
+    /// Sends the letters that are named, and returns how many half messages it has left out.
+    private func sendNamed(_ source: LetterTopic, by sender: LetterSender) async throws -> Int {
         var named: [Letter] = []
         for place in letters { named.append(try await source.letter(at: place)) }
-        guard all else { return try await sender.send(named) }
-        for (partition, offsets) in try await source.ranges(withRetried: false) {
-            try await source.read(offsets, of: partition) { part, next in
-                try await sender.send(part)
-                let reached = [PartitionName(topic, partition): GroupOffset(offset: next)]
-                let refused = try await source.client.commit(reached, toGroup: LetterTopic.group)
+        try await sender.send(named.filter { !isLeftOut($0) })
+        return named.count(where: isLeftOut)
+    }
+
+    /// Sends all letters that wait, and returns how many half messages it has left out.
+    private func sendAll(_ source: LetterTopic, by sender: LetterSender) async throws -> Int {
+        var halves = 0
+        for range in try await source.ranges(withRetried: false) {
+            var firstHalf: Int64?
+            try await source.read(range.offsets, of: range.partition) { read, next in
+                let part = read.filter(range.waits)
+                // A topic without letters gets no offsets.
+                guard !part.isEmpty else { return }
+                try await sender.send(part.filter { !isLeftOut($0) })
+                halves += part.count(where: isLeftOut)
+                firstHalf = firstHalf ?? part.first(where: isLeftOut)?.place.offset
+                let reached = GroupOffset(
+                    offset: max(next, range.retried),
+                    note: String(firstHalf ?? next)
+                )
+                let refused = try await source.client.commit(
+                    [PartitionName(topic, range.partition): reached],
+                    toGroup: LetterTopic.group
+                )
                 if let error = refused.values.first { throw error }
             }
         }
+        return halves
     }
 }
 
 /// Writes the messages in dead letters to topics.
 private final class LetterSender {
-    private final class Failure: Sendable {
-        let first = Mutex<KafkaClientError?>(nil)
+    private final class Failures: Sendable {
+        let reports = Mutex<[DeliveryReport]>([])
     }
 
     /// How many were written, by topic.
     private(set) var counts: [String: Int] = [:]
+    /// How many their topics have refused.
+    private(set) var refusedCount = 0
     private let client: ClusterClient
     private let target: String?
     private let producer: Producer
-    private let failure: Failure
+    private let failures: Failures
     private var partitionCounts: [String: Int32] = [:]
 
     /// - Parameter target: nil for the topics that the letters come from.
     init(_ client: ClusterClient, to target: String?) async {
-        let failure = Failure()
+        let failures = Failures()
         var options = ProducerOptions()
         options.deliveryTimeout = client.options.deadline
         producer = await Producer(client, options: options) { _, report in
-            failure.first.withLock { $0 = $0 ?? report.error }
+            if report.error != nil { failures.reports.withLock { $0.append(report) } }
         }
-        (self.client, self.target, self.failure) = (client, target, failure)
+        (self.client, self.target, self.failures) = (client, target, failures)
     }
 
-    /// Returns when all of them are written.
+    /// Returns when each of them is written, or named as left out.
     func send(_ letters: [Letter]) async throws {
         var records: [OutgoingRecord] = []
-        for letter in letters {
+        for (number, letter) in letters.enumerated() {
             guard !letter.history.reason.hasSuffix(DeadLetter.withoutContent) else {
                 Terminal.say("\(letter.place) is left out: it has no copy of \(letter.origin)")
                 continue
@@ -112,14 +172,41 @@ private final class LetterSender {
                     value: letter.record.value,
                     headers: DeadLetter.originalHeaders(letter.record.headers),
                     timestamp: Terminal.wallClockMilliseconds,
-                    tag: 0
+                    tag: UInt64(number)
                 )
             )
         }
+        let refused = try await write(records)
+        // One record spoils its whole batch, so each of them is tried alone.
+        for record in records where refused[record.tag] != nil {
+            guard let error = try await write([record])[record.tag] else { continue }
+            let place = letters[Int(record.tag)].place
+            Terminal.say("\(place) is refused by '\(record.partition.topic)': \(error)")
+            refusedCount += 1
+        }
+    }
+
+    /// Writes and counts records, and returns those that are refused for their content, by tag.
+    private func write(_ records: [OutgoingRecord]) async throws -> [UInt64: KafkaClientError] {
         try await producer.send(records)
         await producer.flush()
-        if let error = failure.first.withLock({ $0 }) { throw error }
-        for record in records { counts[record.partition.topic, default: 0] += 1 }
+        let reports = failures.reports.withLock { reports in
+            defer { reports = [] }
+            return reports
+        }
+        var refused: [UInt64: KafkaClientError] = [:]
+        for report in reports {
+            guard let error = report.error else { continue }
+            switch error {
+            case .refused(.messageTooLarge, _), .refused(.invalidRecord, _):
+                for tag in report.tags { refused[tag] = error }
+            default: throw error
+            }
+        }
+        for record in records where refused[record.tag] == nil {
+            counts[record.partition.topic, default: 0] += 1
+        }
+        return refused
     }
 
     private func partition(for letter: Letter) async throws -> PartitionName {

@@ -47,7 +47,7 @@ struct Cancel: ToolCommand {
 
     func perform() async throws {
         guard !all || yes || Terminal.confirm("Drop all messages that wait in \(topic.topic)?")
-        else { throw ToolFailure(.refused, "nothing was cancelled", advice: "--yes does not ask") }
+        else { throw ToolFailure(.refused, "nothing was cancelled") }
         let count = try await cluster.withClient("martlet-delayed") { client in
             var count = 0
             for name in try await client.partitions(of: topic) {

@@ -1,5 +1,6 @@
 import Backup
 import KafkaClient
+import Model
 import NIOCore
 import Synchronization
 import ToolSupport
@@ -11,6 +12,8 @@ final class TopicRestore: Sendable {
         var failure: KafkaClientError?
         var recordCount = 0
     }
+
+    private typealias Setting = (name: String, value: String)
 
     /// How many partitions are written at once.
     private static let partitionsAtOnce = 8
@@ -35,7 +38,8 @@ final class TopicRestore: Sendable {
 
     /// Creates the topic and writes everything.
     func perform(replicationFactor: Int16?) async throws {
-        try await create(replicationFactor)
+        let lifted = try liftedSettings()
+        try await create(replicationFactor, lifted)
         do {
             try await writeRecords()
         } catch {
@@ -44,27 +48,74 @@ final class TopicRestore: Sendable {
             )
             throw error
         }
-        try await adoptSettings(isWritten: true)
+        try await putBack(lifted.map(\.name))
+        try await adopt(topic.settings, isWritten: true)
         let count = state.withLock { $0.recordCount }
         print("restored topic '\(name)': \(Words.count(count, "record"))")
     }
 
-    private func create(_ replicationFactor: Int16?) async throws {
+    private func create(_ replicationFactor: Int16?, _ lifted: [Setting]) async throws {
         let brokers = try await client.describe(topics: []).brokers.count
         let copies = max(1, min(topic.replicationFactor, Int16(clamping: brokers)))
         let new = NewTopic(
             name: name,
             partitions: Int32(clamping: topic.partitions.count),
-            replicationFactor: replicationFactor ?? copies
+            replicationFactor: replicationFactor ?? copies,
+            configs: lifted
         )
         if let error = try await client.create(topics: [new]).first?.error { throw error }
-        try await adoptSettings(isWritten: false)
+        let others = topic.settings.filter { one in !lifted.contains { $0.name == one.key } }
+        try await adopt(others, isWritten: false)
     }
 
-    private func adoptSettings(isWritten: Bool) async throws {
+    private func adopt(_ settings: [String: String], isWritten: Bool) async throws {
         guard let created = try await client.describe(created: [name]).first else { return }
-        try await client.adopt(topic.settings, for: created, isWritten: isWritten) {
+        try await client.adopt(settings, for: created, isWritten: isWritten) {
             Terminal.say("martlet restore: '\(name)' is without \($0)")
+        }
+    }
+
+    // MARK: Settings that would refuse records
+
+    /// What the topic has in place of its own settings while it is written.
+    ///
+    /// A topic may hold what it would not take from a producer: a broker makes retries and dead
+    /// letters of any size, and settings change.
+    private func liftedSettings() throws -> [Setting] {
+        let size: Setting = ("max.message.bytes", "\(MessageSize.bytesMax)")
+        guard topic.settings["cleanup.policy"]?.contains("compact") == true,
+            try hasRecordWithoutKey()
+        else { return [size] }
+        // Retention must not delete what compaction has kept, so it is put back last.
+        return [
+            size, ("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1"),
+        ]
+    }
+
+    private func hasRecordWithoutKey() throws -> Bool {
+        for partition in topic.partitions {
+            let (id, place) = (partition.id, PartitionName(name, partition.id))
+            for file in partition.files {
+                var reader = try BackupReader(folder, topic: topic.name, partition: id, file)
+                while let bytes = try reader.nextBatch() {
+                    let batch = try FetchedBatch(bytes, of: place, from: file.first)
+                    if try batch.records().contains(where: { $0.key == nil }) { return true }
+                }
+            }
+        }
+        return false
+    }
+
+    /// Gives settings the values of the backup, or the cluster's where the backup has none.
+    private func putBack(_ settings: [String]) async throws {
+        for setting in settings {
+            let own: [Setting] = topic.settings[setting].map { [(setting, $0)] } ?? []
+            let reset = own.isEmpty ? [setting] : []
+            let outcomes = try await client.alter(topics: [name], set: own, reset: reset)
+            guard let error = outcomes.first?.error else { continue }
+            Terminal.say(
+                "martlet restore: \(setting) of '\(name)' is not as in the backup: \(error)"
+            )
         }
     }
 

@@ -24,6 +24,17 @@ enum DelayHandlers {
         case rollback = 2
     }
 
+    /// What a list shows of a stored record.
+    private struct Label: Sendable {
+        let key: ByteBuffer?
+        let name: String?
+
+        init(_ record: Record) {
+            key = record.key.map { ByteBuffer(bytes: $0.prefix(keyBytesMax)) }
+            name = record.headers.text(of: MartletHeader.prepare)
+        }
+    }
+
     static func list(
         _ broker: Broker,
         _ request: KafkaRequest,
@@ -123,13 +134,13 @@ enum DelayHandlers {
         }
         guard !messages.isEmpty else { return answer(response) }
         leader.partition.read(messages) { found in
-            let keys = found.compactMap { one in
-                one.record.key.map { (one.message.id, ByteBuffer(bytes: $0.prefix(keyBytesMax))) }
-            }
-            return Dictionary(keys) { first, _ in first }
-        } completion: { keys, _ in
+            Dictionary(found.map { ($0.message.id, Label($0.record)) }) { first, _ in first }
+        } completion: { labels, _ in
             for place in messages.indices {
-                response.messages[place].key = keys?[messages[place].id]
+                guard let label = labels?[messages[place].id] else { continue }
+                response.messages[place].key = label.key
+                // Memory has the name of a half message only until it is decided.
+                if messages[place].kind == .dead { response.messages[place].name = label.name }
             }
             answer(response)
         }

@@ -203,11 +203,13 @@ extension DelayService {
         nextWaitingLine[kind] = now() + 60_000
         let place = "\(leader.partition.topic)-\(leader.partition.id)"
         let cause =
-            leader.configs.deadLetterTopic.map { "they cannot be written to \($0): \(error)" }
+            leader.configs.deadLetterTopic.map { "\($0) cannot be written to: \(error)" }
             ?? "the topic has no \(TopicConfig.martletDeadLetterTopic.name)"
+        let count = leader.held.count(.dead)
+        let letters = count == 1 ? "1 dead letter waits" : "\(count) dead letters wait"
         let text =
             kind == .dead
-            ? "\(leader.held.count(.dead)) dead letters wait in \(place): \(cause)"
+            ? "\(letters) in \(place): \(cause)"
             : "Delayed messages of \(place) are due and cannot be written: \(error)"
         logger.warning("\(text)", metadata: fields(leader.partition, .messagesWait))
     }

@@ -41,6 +41,7 @@ import Testing
         ["martlet-delay": ""], ["martlet-delay": "-1"], ["martlet-delay": "1.5s"],
         ["martlet-delay": "367d"], ["martlet-delay": "99999999999999999999d"],
         ["martlet-deliver-at": "1800000000"], ["martlet-deliver-at": "9223372036854775807"],
+        ["martlet-deliver-at": "0"], ["martlet-deliver-at": "99999999999"],
         ["martlet-delay": "1", "martlet-deliver-at": "1800000000000"],
         ["martlet-prepare": ""], ["martlet-prepare": "a;b"], ["martlet-commit": "a\n"],
         ["martlet-commit": "a", "martlet-rollback": "a"],

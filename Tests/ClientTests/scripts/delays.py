@@ -1,6 +1,10 @@
 """Delays, retries and half messages, from libraries that know nothing of them."""
 
+import pathlib
+import re
+import subprocess
 import time
+import types
 
 import confluent_kafka
 import kafka
@@ -9,9 +13,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from scenario import equal, expect, run, until
 
 
-def create(bootstrap, topic, **configs):
+def create(bootstrap, topic, bytes_max=1 << 20, **configs):
     configs = {f"martlet.{key.replace('_', '.')}": value for key, value in configs.items()}
-    new = NewTopic(topic, 1, 3, config={"martlet.delay.enable": "true", **configs})
+    new = NewTopic(topic, 1, 3, config={"martlet.delay.enable": "true", "max.message.bytes": str(bytes_max), **configs})
     admin = AdminClient({"bootstrap.servers": bootstrap})
     admin.create_topics([new])[topic].result(timeout=60)
 
@@ -104,6 +108,25 @@ def retries(bootstrap, topic):
     equal(len(headers["martlet-retry-history"].splitlines()), 3, "lines of history")
 
 
+def manual(bootstrap, topic):
+    """The example of martlet-delays(7) commits only what the broker has taken back."""
+    page = (pathlib.Path(__file__).resolve().parents[3] / "systemd/man/martlet-delays.7").read_text()
+    example = re.search(r"^headers = .*?(?=^\.fi)", page, re.M | re.S)[0].replace("\\-", "-")
+    create(bootstrap, topic, bytes_max=2000, retry_backoff_ms="600000")
+    client = Confluent(bootstrap, topic)
+    committed, refusals = [], []
+    consumer = types.SimpleNamespace(commit=lambda message: committed.append(len(message.value())))
+    # The second one fits into the topic, but not with another header.
+    for size in 10, 1920:
+        client.write((b"x" * size, {}))
+        message = until(lambda: client.consumer.poll(1), "a message comes")
+        try:
+            exec(example, {"message": message, "producer": client.producer, "consumer": consumer})
+        except RuntimeError:
+            refusals.append(size)
+    equal((committed, refusals), ([10], [1920]), "what is committed and what is refused")
+
+
 def halves(bootstrap, topic):
     """The check-back `echo` of the brokers answers with the first word of a name."""
     create(bootstrap, topic, half_check="echo", half_check_ms="100", half_check_max="1000")
@@ -115,4 +138,37 @@ def halves(bootstrap, topic):
     equal(client.read()[0], b"unknown-3", "what the producer has committed")
 
 
-run({"mixed": mixed, "refused": refused, "retries": retries, "halves": halves})
+def letters(bootstrap, topic, dead_letters, delayed):
+    """`retry --all` leaves out half messages and letters that are too large, and sends the rest."""
+
+    def tool(*command, status=0):
+        done = subprocess.run([*command, "--bootstrap", bootstrap], capture_output=True, text=True)
+        equal(done.returncode, status, f"{command}: {done.stderr}")
+        return done.stdout + done.stderr
+
+    def says(text, *words):
+        expect(all(word in text for word in words), f"{words} are not all in: {text}")
+
+    dead = f"{topic}-dead"
+    create(bootstrap, topic, bytes_max=2000, half_check_ms="100", half_check_max="1", dead_letter_topic=dead)
+    client = Confluent(bootstrap, topic)
+    client.write((b"half", {"martlet-prepare": b"order-7"}))
+    until(lambda: re.search(r"dead .* order-7", tool(delayed, "list", topic)), "it is dead, and has its name")
+    says(tool(dead_letters, "list", topic), "no dead letters")
+    create(bootstrap, dead)
+    store = Confluent(bootstrap, dead)
+    equal(store.read()[0], b"half", "the first letter")
+    history = {"reason": "failed", "topic": topic, "partition": "0"}
+    headers = {f"martlet-dead-letter-{name}": text for name, text in history.items()}
+    store.write((b"x" * 3000, headers), (b"small", headers))
+    said = tool(dead_letters, "retry", dead, "--all", status=1)
+    says(said, "is refused by", "1 dead letter sent back", "left out", "martlet dead-letters retry: 1 dead")
+    equal(client.read()[0], b"small", "what was sent back")
+    listed = tool(dead_letters, "list", dead)
+    expect("order-7" in listed and "failed" not in listed, f"only the half message waits: {listed}")
+    says(tool(dead_letters, "retry", dead, "--all", "--commit-half-messages"), "sent back")
+    equal(client.read()[0], b"half", "what was committed")
+    says(tool(dead_letters, "retry", dead, "--all", "--commit-half-messages"), "no dead letters")
+
+
+run({"mixed": mixed, "refused": refused, "retries": retries, "halves": halves, "manual": manual, "letters": letters})
