@@ -135,7 +135,11 @@ package final class ServerProcess {
         within patience: Duration = .seconds(20)
     ) async throws -> ChildProcess.Exit {
         guard let process else { throw HarnessError("\(program)\(number) was not started") }
-        return try await process.waitForExit(within: patience)
+        return try await eventually("the end of \(program)\(number)", within: patience) {
+            // A daemon that never gets ready still notifies, and waits if nobody reads.
+            socket?.receive()
+            return process.poll()
+        }
     }
 
     /// Asks the daemon to end and returns how it did.
@@ -143,7 +147,7 @@ package final class ServerProcess {
         guard let process else { throw HarnessError("\(program)\(number) was not started") }
         process.send(SIGTERM)
         do {
-            return try await process.waitForExit(within: patience)
+            return try await untilEnded(within: patience)
         } catch {
             process.end()
             throw HarnessError("\(program)\(number) did not stop\n\(logTail)")

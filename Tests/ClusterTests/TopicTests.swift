@@ -26,7 +26,7 @@ extension ClusterTests {
 
                 func leftovers(_ number: Int) -> [String] {
                     Places.directories(below: cluster.broker(number).dataDirectory)
-                        .filter { !before[number - 1].contains($0) }
+                        .filter { !before[number - 1].contains($0) && !$0.hasSuffix("history") }
                 }
                 // Directories are made with their first segment, a moment after the records.
                 try await eventually("broker 3 has directories of the topic") {
