@@ -15,8 +15,12 @@ extension ClusterViewer {
         rows: RowRange = RowRange()
     ) async throws(KafkaClientError) -> Listing<GroupSummary> {
         try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
-            let states = try await currentGroups().filter { $0.listed.name.has(matching) }
+            let all = try await currentGroups()
+            let states = all.states.filter { $0.listed.name.has(matching) }
             var listing = Listing(order.sorted(states.map(\.summary)), rows)
+            if all.isIncomplete {
+                listing.gap = "The list may lack groups: not all coordinators answer."
+            }
             let wanted = Set(listing.rows.filter { $0.members == nil }.map(\.name))
             guard !wanted.isEmpty else { return listing }
             let late = try await read(states.map(\.listed).filter { wanted.contains($0.name) })
@@ -32,28 +36,31 @@ extension ClusterViewer {
         rows: RowRange = RowRange()
     ) async throws(KafkaClientError) -> GroupDetail {
         try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
-            var states = [try await state(of: name, kind: nil)]
-            await addOffsets(to: &states, try await currentSurvey())
+            let survey = try await currentSurvey()
+            var states = [try await state(of: name, kind: nil, survey)]
+            await addOffsets(to: &states, survey)
             return states[0].detail(rows)
         }
     }
 
     /// All groups, by name.
-    func currentGroups() async throws(KafkaClientError) -> [GroupState] {
+    func currentGroups() async throws(KafkaClientError) -> GroupList {
         try await groupList.value { [self] () throws(KafkaClientError) in
-            let listed = try await client.groups()
+            let (listed, brokers) = try await client.groupsAndBrokers()
+            let isIncomplete = try await currentSurvey().mayLackGroups(listedBy: brokers)
             let states = try await read(Array(listed.prefix(Self.describedGroupsMax)))
             // A group costs as many requests as twenty partitions cost time.
             let weight = states.reduce(0) { $0 + 20 + $1.positions.count }
             let rest = listed.dropFirst(states.count).map { GroupState(listed: $0) }
-            return (states + rest, Self.life(weight))
+            return (GroupList(states: states + rest, isIncomplete: isIncomplete), Self.life(weight))
         }
     }
 
     private func read(_ groups: [ListedGroup]) async throws(KafkaClientError) -> [GroupState] {
         let survey = try await currentSurvey()
         var states = await groups.mapTogether { [self] listed in
-            (try? await state(of: listed.name, kind: listed.kind)) ?? GroupState(listed: listed)
+            (try? await state(of: listed.name, kind: listed.kind, survey))
+                ?? GroupState(listed: listed)
         }
         await addOffsets(to: &states, survey)
         return states
@@ -62,9 +69,13 @@ extension ClusterViewer {
     /// What a group's coordinator says of it.
     nonisolated func state(
         of name: String,
-        kind: GroupKind?
+        kind: GroupKind?,
+        _ survey: Survey
     ) async throws(KafkaClientError) -> GroupState {
-        let group = try await client.describe(group: name, kind: kind)
+        // Members may name any partitions, and topics that this user must not learn of.
+        let group = try await client.describe(group: name, kind: kind) {
+            survey.topic($0)?.partitions.count ?? 0
+        }
         var state = GroupState(listed: ListedGroup(group), members: group.members)
         if group.kind == .share {
             let offsets = try await client.shareOffsets(ofGroup: name)

@@ -42,7 +42,7 @@ extension ClusterViewer {
         _ span: HistorySpan,
         _ survey: Survey
     ) async throws(KafkaClientError) -> History {
-        let positions = try await state(of: group, kind: nil).positions
+        let positions = try await state(of: group, kind: nil, survey).positions
         let lags = LagSeries(group: group, Array(positions.keys)) {
             survey.topic($0)?.partitions.count
         }

@@ -41,7 +41,8 @@ extension ClusterViewer {
             var summaries = [TopicSummary(topic, activity)]
             await addRecent(to: &summaries, survey)
             let configs = (try? await client.configs(ofTopic: name)) ?? []
-            let readers = ((try? await currentGroups()) ?? []).compactMap { $0.reading(name) }
+            let readers = ((try? await currentGroups())?.states ?? [])
+                .compactMap { $0.reading(name) }
                 .map { (state: $0, summary: $0.summary) }
                 .sorted { $0.summary.lag ?? -1 > $1.summary.lag ?? -1 }.prefix(20)
             return TopicDetail(

@@ -17,7 +17,7 @@ public actor ClusterViewer {
     private let survey = SharedAnswer<Survey>()
     private let activity = SharedAnswer<Activity>()
     let judged = SharedAnswer<Overview>()
-    let groupList = SharedAnswer<[GroupState]>()
+    let groupList = SharedAnswer<GroupList>()
     let events = SharedAnswer<ClusterEvents>()
     /// The last report for which everything was asked, and when.
     var fullReport: (report: ClusterReport, time: ContinuousClock.Instant)?
@@ -111,6 +111,17 @@ struct Survey: Sendable {
     }
 
     func topic(_ name: String) -> TopicDescription? { places[name].map { cluster.topics[$0] } }
+
+    /// Whether groups may be missing in what these brokers have listed.
+    func mayLackGroups(listedBy brokers: Set<Int32>) -> Bool {
+        func lacksLeader(_ topic: TopicDescription) -> Bool {
+            topic.partitions.contains { !brokers.contains($0.leader) }
+        }
+        if let offsets = topic("__consumer_offsets") { return lacksLeader(offsets) }
+        // Who may not see which brokers coordinate has to go by the other topics.
+        return cluster.brokers.contains { !brokers.contains($0.id) }
+            || cluster.topics.contains(where: lacksLeader)
+    }
 
     func leader(of name: PartitionName) -> Address? {
         guard let partitions = topic(name.topic)?.partitions,

@@ -1,6 +1,13 @@
 import KafkaClient
 import Wording
 
+/// The groups of the brokers that answer.
+struct GroupList: Sendable {
+    /// By name.
+    let states: [GroupState]
+    let isIncomplete: Bool
+}
+
 /// All that is known of a group.
 struct GroupState: Sendable {
     var listed: ListedGroup

@@ -6,6 +6,13 @@ import NIOCore
 extension ClusterClient {
     /// The groups of all brokers that answer, by name.
     public func groups() async throws(KafkaClientError) -> [ListedGroup] {
+        try await groupsAndBrokers().groups
+    }
+
+    /// The groups by name, and the brokers that have answered.
+    public func groupsAndBrokers() async throws(KafkaClientError) -> (
+        groups: [ListedGroup], brokers: Set<Int32>
+    ) {
         let answers: [(BrokerDescription, ListGroupsResponse)] = try await askCoordinators(
             .listGroups,
             ListGroupsRequest()
@@ -22,7 +29,7 @@ extension ClusterClient {
                 )
             }
         }
-        return found.values.sorted { $0.name < $1.name }
+        return (found.values.sorted { $0.name < $1.name }, Set(answers.map { $0.0.id }))
     }
 
     /// Asks every broker for what it coordinates; gives the answers of those that do answer.
@@ -88,13 +95,18 @@ extension ClusterClient {
 
     /// Describes a group of any kind; one that does not exist is described as such.
     ///
-    /// - Parameter kind: what the group probably is, which saves requests.
+    /// Of a classic group's assignments 100,000 topics and partitions are read at most.
+    /// - Parameters:
+    ///   - kind: what the group probably is, which saves requests.
+    ///   - partitionCount: of each topic. With it, partitions that do not exist are left out of
+    ///     a classic group's assignments.
     public func describe(
         group name: String,
-        kind: GroupKind? = nil
+        kind: GroupKind? = nil,
+        partitionCount: (@Sendable (String) -> Int)? = nil
     ) async throws(KafkaClientError) -> GroupDescription {
         if let kind, let found = try await describe(newGroup: name, kind) { return found }
-        let classic = try await describe(classicGroup: name)
+        let classic = try await describe(classicGroup: name, partitionCount)
         guard classic.isAbsent else { return classic }
         for other in GroupKind.allCases where other != kind {
             if let found = try await describe(newGroup: name, other) { return found }
@@ -103,7 +115,8 @@ extension ClusterClient {
     }
 
     private func describe(
-        classicGroup name: String
+        classicGroup name: String,
+        _ partitionCount: (@Sendable (String) -> Int)?
     ) async throws(KafkaClientError) -> GroupDescription {
         var request = DescribeGroupsRequest()
         request.groups = [name]
@@ -118,7 +131,7 @@ extension ClusterClient {
         guard let group = response.groups.first else {
             throw .refused(.groupIDNotFound, message: nil)
         }
-        return GroupDescription(group, coordinator: coordinator)
+        return GroupDescription(group, coordinator: coordinator, partitionCount: partitionCount)
     }
 
     /// What a group has committed; nothing for one that does not exist.

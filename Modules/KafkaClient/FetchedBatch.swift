@@ -93,19 +93,21 @@ public struct FetchedBatch: Sendable {
     /// - Throws: ``KafkaClientError/badRecords(_:)`` when checksum, codec or records are damaged.
     public func records() throws(KafkaClientError) -> [FetchedRecord] {
         var records: [FetchedRecord] = []
-        try forEachRecord(bytesMax: Self.recordsBytesMax) { records.append($0) }
+        let fits = try forEachRecord(bytesMax: Self.recordsBytesMax) { records.append($0) }
+        guard fits else { throw bad("\(CompressionError.tooLarge(limit: Self.recordsBytesMax))") }
         return records
     }
 
     /// Gives the records that were asked for to `body`, one at a time.
     ///
     /// - Parameter bytesMax: the most that they may take when decompressed.
+    /// - Returns: false if they take more; `body` has then got none.
     /// - Throws: as ``records()`` does.
     public func forEachRecord(
         bytesMax: Int,
         _ body: (FetchedRecord) -> Void
-    ) throws(KafkaClientError) {
-        guard hasRecords else { return }
+    ) throws(KafkaClientError) -> Bool {
+        guard hasRecords else { return true }
         guard let codec = CompressionCodec(rawValue: header.attributes.codec) else {
             throw bad("codec \(header.attributes.codec) is unknown")
         }
@@ -115,6 +117,7 @@ public struct FetchedBatch: Sendable {
         do {
             plain = try codec.decompress(packed, limit: bytesMax)
         } catch {
+            if case .tooLarge = error { return false }
             throw bad("\(error)")
         }
         var iterator = RecordIterator(plain, count: header.recordCount)
@@ -134,6 +137,7 @@ public struct FetchedBatch: Sendable {
             )
         }
         guard !iterator.isDamaged else { throw bad("its records end early") }
+        return true
     }
 
     /// What is wrong with the records of a whole batch, whose checksum is known to be right; nil if

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import NIOCore
 
 /// How the members of a group get their work, by Kafka's names.
 public enum GroupKind: String, CaseIterable, Sendable {
@@ -93,7 +94,12 @@ public struct ShareOffset: Equatable, Sendable {
 
 extension GroupDescription {
     /// Puts an answer into our words.
-    init(_ group: DescribeGroupsResponse.DescribedGroup, coordinator: Int32) {
+    init(
+        _ group: DescribeGroupsResponse.DescribedGroup,
+        coordinator: Int32,
+        partitionCount: ((String) -> Int)? = nil
+    ) {
+        var assignments = AssignmentReader(partitionCount: partitionCount)
         name = group.groupId
         state = group.groupState
         protocolType = group.protocolType
@@ -106,25 +112,55 @@ extension GroupDescription {
                 instanceID: member.groupInstanceId,
                 clientID: member.clientId,
                 host: member.clientHost,
-                partitions: isConsumer ? Self.partitions(KafkaReader(member.memberAssignment)) : []
+                partitions: isConsumer
+                    ? assignments.partitions(KafkaReader(member.memberAssignment)) : []
             )
         }
     }
+}
 
-    /// The partitions in what consumers call an assignment; none if the bytes are not one.
-    private static func partitions(_ reader: KafkaReader) -> [PartitionName] {
+/// Reads what the consumers of one classic group call assignments.
+///
+/// A member has written these bytes, and no broker has checked them.
+private struct AssignmentReader {
+    /// How many partitions a topic has; nil if that is not known.
+    let partitionCount: ((String) -> Int)?
+    /// How many topics and partitions are still read, of all members together.
+    var itemsLeft = 100_000
+
+    /// The partitions in order, each once; none if the bytes are no assignment.
+    mutating func partitions(_ reader: KafkaReader) -> [PartitionName] {
         var reader = reader
-        let versions = ConsumerProtocolAssignment.versions
+        let found = (try? read(&reader)) ?? [:]
+        return found.sorted { $0.key < $1.key }.flatMap { topic, numbers in
+            numbers.sorted().map { PartitionName(topic, $0) }
+        }
+    }
+
+    private mutating func read(
+        _ reader: inout KafkaReader
+    ) throws(KafkaCodecError) -> [String: Set<Int32>] {
+        var found: [String: Set<Int32>] = [:]
         // Later versions only add to the end.
-        guard let version = try? reader.readInteger(as: Int16.self),
-            version >= versions.lowerBound,
-            let assignment = try? ConsumerProtocolAssignment(
-                reading: &reader,
-                version: min(version, versions.upperBound)
-            )
-        else { return [] }
-        return assignment.assignedPartitions.flatMap { topic in
-            topic.partitions.map { PartitionName(topic.topic, $0) }
-        }.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
+        guard try reader.readInteger(as: Int16.self) >= 0 else { return found }
+        for _ in 0..<(try reader.readCount(flexible: false)) {
+            guard itemsLeft > 0 else { break }
+            itemsLeft -= 1
+            let topic = try reader.readString(flexible: false)
+            let count = try reader.readCount(flexible: false)
+            let existing = partitionCount?(topic) ?? Int.max
+            // A true list is not longer than the topic.
+            let wanted = min(count, existing, itemsLeft)
+            itemsLeft -= wanted
+            for _ in 0..<wanted {
+                let number = try reader.readInteger(as: Int32.self)
+                if number >= 0, Int(number) < existing { found[topic, default: []].insert(number) }
+            }
+            var rest = reader.rest
+            guard count - wanted <= rest.readableBytes / 4 else { throw .truncated }
+            rest.moveReaderIndex(forwardBy: (count - wanted) * 4)
+            reader = KafkaReader(rest)
+        }
+        return found
     }
 }

@@ -91,6 +91,33 @@ import Testing
         #expect(overview.brokers.map(\.replicasBehind) == [0, 10_000])
     }
 
+    @Test func `groups may be missing while a coordinator does not answer`() {
+        func survey(_ leaders: [String: Int32]) -> Survey {
+            let topics = leaders.map { name, leader in
+                let partition = PartitionDescription(
+                    id: 0,
+                    leader: leader,
+                    leaderEpoch: 1,
+                    replicas: [1],
+                    inSync: [1],
+                    offline: []
+                )
+                return TopicDescription(
+                    name: name,
+                    id: .zero,
+                    isInternal: false,
+                    partitions: [partition]
+                )
+            }
+            return Survey(ClusterDescription(controllerID: 1, brokers: [], topics: topics))
+        }
+        #expect(!survey(["__consumer_offsets": 1, "t": -1]).mayLackGroups(listedBy: [1]))
+        #expect(survey(["__consumer_offsets": 2]).mayLackGroups(listedBy: [1]))
+        #expect(survey(["__consumer_offsets": -1]).mayLackGroups(listedBy: [1]))
+        #expect(survey(["t": -1]).mayLackGroups(listedBy: [1]))
+        #expect(!survey(["t": 1]).mayLackGroups(listedBy: [1]))
+    }
+
     @Test func `an answer is fetched once for all who ask, and a failure is not kept`() async throws
     {
         let (answer, calls) = (SharedAnswer<Int>(), Counter())

@@ -104,6 +104,29 @@ import Testing
         #expect(plan(wanted: [5]).unknown == [Self.second])
     }
 
+    @Test func `of a huge assignment only what exists is kept`() {
+        var assignment = ConsumerProtocolAssignment()
+        let lists: [(String, [Int32])] = [
+            ("hidden", [0]), ("orders", Array(0..<220_000)), ("orders", [1, 7]), ("last", [0]),
+        ]
+        assignment.assignedPartitions = lists.map { name, numbers in
+            var topic = ConsumerProtocolAssignment.TopicPartitions()
+            (topic.topic, topic.partitions) = (name, numbers)
+            return topic
+        }
+        var writer = KafkaWriter()
+        writer.writeInteger(Int16(0))
+        assignment.write(to: &writer, version: 0)
+        var member = DescribeGroupsResponse.DescribedGroup.DescribedGroupMember()
+        member.memberAssignment = writer.buffer
+        var group = DescribeGroupsResponse.DescribedGroup()
+        (group.protocolType, group.members) = ("consumer", [member])
+        let known = GroupDescription(group, coordinator: 1) { $0 == "hidden" ? 0 : 2 }
+        #expect(known.members[0].partitions == [PartitionName("last", 0), Self.first, Self.second])
+        let count = GroupDescription(group, coordinator: 1).members[0].partitions.count
+        #expect(count == 99_998)
+    }
+
     @Test func `an assignment is read as far as it is one`() {
         var assignment = ConsumerProtocolAssignment()
         var topic = ConsumerProtocolAssignment.TopicPartitions()

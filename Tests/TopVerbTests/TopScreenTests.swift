@@ -38,7 +38,7 @@ import Testing
             coordinator: 1,
             lag: 12_345
         )
-        data.groups = Listing(rows: [group], total: 1)
+        data.groups = Listing(rows: [group], total: 1, gap: view == .groups ? "lacks some" : nil)
         data.timeline = Timeline(gaps: [name])
         var state = TopState(view: view)
         state.size = (columns, rows)
@@ -63,6 +63,10 @@ import Testing
         let text = TopScreen(state(.overview, 80, 24), look: Look()).lines.joined(separator: "\n")
         #expect(text.contains(/t~ +3\b/) && text.contains("12,345"), "\(text)")
         #expect(text.contains(/and 9,99\d more/) && text.contains("and 8 more"), "\(text)")
+    }
+
+    @Test func `a list that may lack groups says so`() {
+        #expect(TopScreen(state(.groups, 80, 24), look: Look()).lines.contains("lacks some"))
     }
 
     @Test func `an old judgement is not shown when the cluster does not answer`() {

@@ -21,6 +21,23 @@ extension Terminal {
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         if snakeCase { encoder.keyEncodingStrategy = .convertToSnakeCase }
         let bytes = try encoder.encode(value)
-        write(Array(bytes) + [UInt8(ascii: "\n")], to: 1)
+        write(escapingControls(inJSON: Array(bytes)) + [UInt8(ascii: "\n")], to: 1)
+    }
+
+    /// The same JSON, with escapes for the letters beyond ASCII that steer a terminal or hide.
+    static func escapingControls(inJSON bytes: [UInt8]) -> [UInt8] {
+        guard bytes.contains(where: { $0 >= 0x7f }) else { return bytes }
+        var result: [UInt8] = []
+        for scalar in String(decoding: bytes, as: UTF8.self).unicodeScalars {
+            switch scalar.value < 0x7f ? .otherLetter : scalar.properties.generalCategory {
+            case .control, .format, .lineSeparator, .paragraphSeparator:
+                for unit in scalar.utf16 {
+                    let digits = String(0x10000 + Int(unit), radix: 16).dropFirst()
+                    result += "\\u\(digits)".utf8
+                }
+            default: result += scalar.utf8
+            }
+        }
+        return result
     }
 }

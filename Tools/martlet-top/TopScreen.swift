@@ -203,7 +203,8 @@ struct TopScreen {
     }
 
     private func groups(_ groups: Listing<GroupSummary>, room: Int) -> [TextLine] {
-        guard groups.total > 0 else { return [[Piece("no groups", .faint)]] }
+        let gap: [TextLine] = groups.gap.map { [[Piece($0, .doubtful)]] } ?? []
+        guard groups.total > 0 else { return gap.isEmpty ? [[Piece("no groups", .faint)]] : gap }
         var grid = Grid(heads: ["group", "kind", "state", ">members", ">lag", "", "reads"])
         grid.sortedBy = state.groupOrder == .name ? "group" : state.groupOrder.rawValue
         grid.rows = groups.rows.enumerated().map { place, group in
@@ -218,7 +219,7 @@ struct TopScreen {
                 group.warning.map { Piece($0, .bad) } ?? Piece(group.topics.joined(separator: " ")),
             ]
         }
-        return fit(grid, groups.total - groups.offset, room)
+        return gap + fit(grid, groups.total - groups.offset, room - gap.count)
     }
 
     private func chart(_ values: [Double?]) -> Piece {

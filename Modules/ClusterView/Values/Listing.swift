@@ -23,6 +23,8 @@ public struct Listing<Row: Encodable & Equatable & Sendable>: Encodable, Equatab
     public var offset = 0
     /// How many rows the whole list has.
     public var total = 0
+    /// A sentence if the whole list may lack rows.
+    public var gap: String?
 }
 
 extension Listing {
@@ -35,7 +37,7 @@ extension Listing {
     }
 
     func map<Other>(_ change: (Row) -> Other) -> Listing<Other> {
-        Listing<Other>(rows: rows.map(change), offset: offset, total: total)
+        Listing<Other>(rows: rows.map(change), offset: offset, total: total, gap: gap)
     }
 }
 

@@ -30,9 +30,10 @@ struct MessageDownload {
         var bytes: [UInt8]?
         if let batch = try await client.peek([(name, offset)], bytesMax: 1)[name]?.get().first {
             let limit = max(MessageReader.batchBytesMax, batch.bytes.readableBytes)
-            try batch.forEachRecord(bytesMax: limit) {
+            let fits = try batch.forEachRecord(bytesMax: limit) {
                 if $0.offset == offset { bytes = part == .value ? $0.value : $0.key }
             }
+            guard fits else { throw PageFailure(422, MessageReader.tooLarge(batch)) }
         }
         guard let bytes else {
             throw PageFailure(404, "\(name) has no \(part.rawValue) at offset \(offset)")

@@ -119,10 +119,12 @@ struct MessageQuery {
     }
 
     private func partitions(_ client: ClusterClient) async throws -> [PartitionName] {
-        if let known = cursor ?? after {
-            return known.keys.sorted().map { PartitionName(topic, $0) }
-        }
+        if let cursor { return cursor.keys.sorted().map { PartitionName(topic, $0) } }
         let all = try await client.describe(topic: topic).partitions.map(\.id)
+        // Of so many, `after` cannot name all, and the old messages of others would seem new.
+        if let after, partition == nil, all.count > Self.partitionsMax {
+            return after.keys.sorted().map { PartitionName(topic, $0) }
+        }
         guard let partition else { return all.map { PartitionName(topic, $0) } }
         guard all.contains(partition) else {
             throw KafkaClientError.unknownPartition(topic: topic, partition: partition)

@@ -158,7 +158,7 @@ struct MessageReader {
         var kept = CircularBuffer<FetchedRecord>()
         var (count, plainBytes) = (0, 0)
         do {
-            try batch.forEachRecord(bytesMax: max(Self.batchBytesMax, size)) { record in
+            let fits = try batch.forEachRecord(bytesMax: max(Self.batchBytesMax, size)) { record in
                 plainBytes += 16 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
                 for header in record.headers {
                     plainBytes += 16 + header.key.count + (header.value?.count ?? 0)
@@ -171,6 +171,10 @@ struct MessageReader {
                 kept.append(record)
                 if kept.count > countMax { kept.removeFirst() }
             }
+            if !fits {
+                plainBytes = Self.batchBytesMax
+                note(Self.tooLarge(batch))
+            }
         } catch {
             plainBytes = Self.batchBytesMax
             note("A batch is left out: \(error)")
@@ -178,6 +182,14 @@ struct MessageReader {
         recordCount += count
         bytesLeft -= max(size, plainBytes)
         return kept.map { ShownMessage($0, in: batch) }
+    }
+
+    /// Says that a batch holds more than ``batchBytesMax``.
+    static func tooLarge(_ batch: FetchedBatch) -> String {
+        "Offsets \(batch.header.baseOffset.rawValue) to \(batch.header.lastOffset.rawValue) of "
+            + "partition \(batch.partition.partition) are too large for the console: their batch "
+            + "has more than \(batchBytesMax >> 20) MiB when decompressed. "
+            + "Read them with martlet consume."
     }
 
     private mutating func note(_ gap: String) { if gaps.count < 10 { gaps.append(gap) } }

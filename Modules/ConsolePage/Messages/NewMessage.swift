@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KafkaClient
+import Model
 import NIOCore
 import RecordBatch
 import Synchronization
@@ -14,6 +15,7 @@ struct NewMessage: Decodable {
     /// Where a message lies.
     struct Place: Encodable {
         let partition: Int32
+        /// -1 for a message that waits.
         let offset: Int64
     }
 
@@ -57,6 +59,10 @@ struct NewMessage: Decodable {
         await producer.close()
         guard let report = outcome.report.withLock({ $0 }) else { throw KafkaClientError.closed }
         if let error = report.error {
+            // Who may write to no topic is refused earlier, when the producer asks for its id.
+            if case .refused(.clusterAuthorizationFailed, _) = error {
+                throw PageFailure(403, "this needs the right to write to topic '\(topic)'")
+            }
             guard report.mayExist else { throw error }
             throw PageFailure(504, "the message may have been written, or not: \(error)")
         }

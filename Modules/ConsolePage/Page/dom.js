@@ -3,7 +3,7 @@
 const SVG = new Set(["svg", "path", "circle", "line", "text", "g"]);
 // These would turn the direction of what follows, or hide. They are shown by their numbers.
 const INVISIBLE =
-  /[\0-\x08\x0b\x0c\x0e-\x1f\x7f\u061c\u200b\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+  /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g;
 
 export const visible = (text) => String(text).replace(INVISIBLE, (letter) =>
   `‹U+${letter.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}›`);

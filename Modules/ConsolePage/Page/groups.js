@@ -29,6 +29,7 @@ export class GroupsView extends View {
     return [
       heading(h("h1", "Groups"), this.filter("Find a group"),
         this.choice("order", "Order", { name: "Name", lag: "Lag", members: "Members" })),
+      groups.gap && h("p.banner.warn", groups.gap),
       h("section.card",
         groups.total ? table(["Group", "Lag", "State", "Members", "Topics"], rows)
           : empty("No groups to show", h("p", "Consumers that name a group.id appear here.")),

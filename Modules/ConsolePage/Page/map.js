@@ -37,7 +37,7 @@ function brokerNode(broker, perSquare) {
       h("div", h("dt", "In"), h("dd", rate(rates?.bytes_in))),
       h("div", h("dt", "Out"), h("dd", rate(rates?.bytes_out))),
       h("div", h("dt", "Disk free"),
-        h("dd", bytes(free), disk > 0 && meter(used, used > 0.9 ? "warn" : null)))));
+        h("dd", bytes(free), disk > 0 && meter(1 - used, used > 0.9 ? "warn" : null)))));
 }
 
 function controllerNode(controller) {

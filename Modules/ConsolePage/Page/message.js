@@ -2,7 +2,7 @@
 
 import { request } from "./api.js";
 import { h, Picture } from "./dom.js";
-import { choice } from "./view.js";
+import { choice, tag } from "./view.js";
 import { bytes, moment, number } from "./words.js";
 
 /** More would make a browser slow; the download has all. */
@@ -78,7 +78,7 @@ class MessagePart extends Picture {
 
   render({ part, shown }) {
     const data = this.#whole ?? raw(shown);
-    const text = new TextDecoder().decode(data);
+    const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(data);
     const forms = { ...(isJSON(text) && { json: "JSON" }), text: "Text", bytes: "Bytes" };
     const form = this.#form ?? (shown.text == null ? "bytes" : Object.keys(forms)[0]);
     const title = part === "key" ? "Key" : "Value";
@@ -127,7 +127,8 @@ class MessageRow extends Picture {
     return h("details", { ontoggle },
       h("summary", h("time.muted", moment(message.time)),
         h("span.muted", `${partition} · ${number(offset)}`),
-        h("bdi.key", key && preview(key)), h("bdi.preview", preview(value))),
+        h("bdi.key", key && preview(key)), h("bdi.preview",
+          message.is_transactional && [tag("transaction"), " "], preview(value))),
       this.#isOpen && h("div.opened",
         h("div", part("value") ?? h("p.muted", "No value: this is a tombstone.")),
         h("div", part("key") ?? h("p.muted", "No key."),

@@ -121,7 +121,9 @@ export class MessagesView extends View {
         topic: this.parameters.topic, key: given.key || null, value: given.value, headers,
         partition: given.partition ? Number(given.partition) : null,
       })).json();
-      this.#notice = ["good", `Written to partition ${partition} at offset ${offset}.`];
+      this.#notice = ["good", offset < 0
+        ? `The message waits. It appears in partition ${partition} when it is delivered.`
+        : `Written to partition ${partition} at offset ${offset}.`];
     } catch (error) {
       this.#notice = ["bad", `${sentence(error.message)}.`];
     }

@@ -29,6 +29,11 @@ function verdict({ state, verdict: line, findings, finding_count: total }) {
       total > findings.length && h("p", h("code", "martlet cluster doctor"), " tells all."))));
 }
 
+/** An old judgement is not shown: it may say that all is well. */
+const noVerdict = () => h("section.verdict", h("div.sign"), h("div",
+  h("div", { role: "status" }, h("h1", "It is not known how the cluster is")),
+  h("p", "The figures below are old.")));
+
 function tiles({ rates, latency, brokers }, history) {
   const all = (key) => brokers.map((broker) => broker[key]).filter((value) => value != null);
   const [logs, free] = [all("log_bytes"), all("disk_free_bytes")];
@@ -72,7 +77,7 @@ export class OverviewView extends View {
     const size = `${count(overview.topic_count, "topic")} on `
       + count(overview.brokers.length, "broker");
     return [
-      verdict(overview.judgement),
+      this.error || this.isLate ? noVerdict() : verdict(overview.judgement),
       heading(h("p.muted", size), this.spans()),
       tiles(overview, history),
       card("Brokers and controllers", null, h("cluster-map", { model: overview })),

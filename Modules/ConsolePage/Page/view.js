@@ -12,6 +12,8 @@ export class View extends HTMLElement {
   static isPaused = false;
   /** Milliseconds from an answer to the next question. */
   interval = 3000;
+  /** Whether the broker has let a question wait so long that what is shown may be wrong. */
+  isLate = false;
   #timer;
   #round = 0;
   #wake = () => { if (!document.hidden && !View.isPaused) this.refresh(); };
@@ -30,10 +32,15 @@ export class View extends HTMLElement {
   async refresh() {
     clearTimeout(this.#timer);
     const [round, start] = [++this.#round, Date.now()];
+    this.#timer = setTimeout(() => {
+      this.isLate = true;
+      this.draw();
+    }, 5000);
     const result = await this.load().then(
       (data) => ({ data, error: null, time: Date.now() }), (error) => ({ error }));
     if (round !== this.#round) return;
-    Object.assign(this, result);
+    clearTimeout(this.#timer);
+    Object.assign(this, result, { isLate: false });
     // A large cluster, whose answers take long, is asked less often.
     const pause = Math.max(this.interval, Math.min(10_000, 10 * (Date.now() - start)));
     this.#timer = setTimeout(this.#wake, result.error ? this.interval : pause);
@@ -47,7 +54,9 @@ export class View extends HTMLElement {
     const advice = error?.status === 0 ? " Any other broker has the same page." : "";
     patch(this,
       error && h("p.banner.bad", { role: "alert" }, `${sentence(error.message)}.${since}${advice}`),
-      h("div.page", { class: error && !isGone ? "stale" : null },
+      !error && this.isLate
+        && h("p.banner.warn", { role: "alert" }, `No answer has come for some seconds.${since}`),
+      h("div.page", { class: (error || this.isLate) && !isGone ? "stale" : null },
         data && !isGone ? this.render(data) : error && this.renderWithout?.()));
   }
 

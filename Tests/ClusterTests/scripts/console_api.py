@@ -133,6 +133,7 @@ def messages():
     assert api("messages", "POST", new, token) == {"partition": 2, "offset": 30}
     [mine] = api("messages", topic="orders", after=ends)["messages"]
     assert (mine["value"]["text"], mine["headers"][0]["value"]["text"]) == ("mine", "v")
+    assert values(api("messages", topic="orders", after="0:30,1:30", limit=1)) == ["mine"]
     api("messages", "POST", {**new, "partition": 3}, token, 404)
     api("messages", "POST", {**new, "topic": "none"}, token, 404)
 
@@ -203,7 +204,7 @@ def secure():
         api("download", topic=topic, partition=0, offset=0, token=token, status=403)
     api("timeline", token=token, status=403)
     new = {"topic": "hers", "value": "two"}
-    api("messages", "POST", new, token, 403)
+    assert "cluster" not in api("messages", "POST", new, token, 403).lower()
     allow("hers", "WRITE")
     assert until("she may write", lambda: api("messages", "POST", new, token, None))["offset"] == 1
 
