@@ -4,6 +4,7 @@ extension MetricName {
     public static let shareRecords = MetricName(
         "martlet_share_records_total",
         .counter,
-        "Share groups: delivered, accepted, released, rejected, expired, dead_letter, dropped."
+        "Share groups: delivered, accepted, released, rejected, expired, dead_letter, "
+            + "dead_letter_failed, dropped."
     )
 }
