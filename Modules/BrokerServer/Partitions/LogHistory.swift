@@ -13,7 +13,7 @@ struct LogHistory: Equatable, Sendable {
     struct Segment: Equatable, Sendable {
         /// The offset after its last record.
         var end: Offset
-        /// The bytes of its batches and notes.
+        /// The bytes of its batches and notes; those of share groups count only while it is open.
         var bytes: UInt64
         /// The largest timestamp of its records in Unix milliseconds; -1 without records.
         var maxTimestamp: Int64
@@ -33,8 +33,17 @@ struct LogHistory: Equatable, Sendable {
     private(set) var ended: Deque<Segment>
     /// The one that grows.
     private(set) var open: Segment
-    /// The bytes of all of them.
+    /// The bytes of all of them, without the notes of share groups.
     private(set) var bytes: UInt64
+    /// How many bytes of the open segment are notes of share groups.
+    private var shareBytes: UInt64 = 0
+
+    /// The open segment as retention counts it.
+    var countedOpen: Segment {
+        var segment = open
+        segment.bytes &-= shareBytes
+        return segment
+    }
 
     init() {
         self.init(start: 0, ended: [], open: Segment(end: 0, bytes: 0, maxTimestamp: -1, time: -1))
@@ -58,9 +67,12 @@ struct LogHistory: Equatable, Sendable {
     }
 
     /// Counts a committed note, which has bytes and no offsets.
-    mutating func appendNote(bytes count: UInt64) {
+    ///
+    /// Notes of share groups fill a segment, but do not count for `retention.bytes`: a client that
+    /// may only read must not be able to push records out.
+    mutating func appendNote(bytes count: UInt64, isOfShares: Bool) {
         open.bytes &+= count
-        bytes &+= count
+        if isOfShares { shareBytes &+= count } else { bytes &+= count }
     }
 
     /// Takes a committed command.
@@ -76,9 +88,9 @@ struct LogHistory: Equatable, Sendable {
             }
             if end <= start {
                 // It has only notes and deleted records: the state that is saved now replaces it.
-                bytes &-= open.bytes
+                bytes &-= countedOpen.bytes
             } else if open.bytes > 0 {
-                var segment = open
+                var segment = countedOpen
                 segment.time = time
                 ended.append(segment)
                 if ended.count > Self.countMax { joinPairs() }
@@ -86,6 +98,7 @@ struct LogHistory: Equatable, Sendable {
             // An empty one may stand for older records of which nobody knows how new they are.
             let newest = open.bytes == 0 ? open.maxTimestamp : -1
             open = Segment(end: end, bytes: 0, maxTimestamp: newest, time: time)
+            shareBytes = 0
         case .trim(let offset):
             start = max(start, min(offset, end))
             while let first = ended.first, first.end <= start {
@@ -138,7 +151,9 @@ struct LogHistory: Equatable, Sendable {
             segments[place].bytes = min(segment.bytes, UInt64(Double(left) * min(share, 1)))
             next = segment.end
         }
-        return LogHistory(start: start, ended: segments, open: open)
+        var history = LogHistory(start: start, ended: segments, open: countedOpen)
+        history.appendNote(bytes: shareBytes, isOfShares: true)
+        return history
     }
 
     /// Stands for the time when a segment ended that no command has ended.

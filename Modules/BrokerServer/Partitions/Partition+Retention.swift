@@ -27,10 +27,11 @@ extension Partition {
         observer?.logIsTooLong(of: self)
     }
 
-    /// Counts a committed note towards the size of its segment and of the log.
-    func countNote(_ row: EntryRow) {
+    /// Counts a committed note towards the size of its segment.
+    func countNote(_ note: [UInt8], _ row: EntryRow) {
         let bytes = UInt64(row.length)
-        history.appendNote(bytes: bytes)
+        let isOfShares = note.first == PartitionState.Section.shares.rawValue
+        history.appendNote(bytes: bytes, isOfShares: isOfShares)
         noteBytes &+= bytes
         if leadership.isLeader { proposedBytes &+= bytes }
     }

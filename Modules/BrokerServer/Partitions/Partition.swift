@@ -293,7 +293,7 @@ extension Partition: StateMachine {
             // Moved messages were counted when they came. A move follows a trim, and must not lead
             // to the next one.
             let isMove = applyToDelays(command, row)
-            if case .note = command, !isMove { countNote(row) }
+            if case .note(let note) = command, !isMove { countNote(note, row) }
             if case .endSegment = command {
                 openNoticed = nil
                 noteEndForCleaning()

@@ -50,7 +50,7 @@ struct PartitionState: Sendable {
             history.start.rawValue,
             UInt32(history.ended.count)
         )
-        for segment in history.ended + [history.open] {
+        for segment in history.ended + [history.countedOpen] {
             buffer.writeMultipleIntegers(
                 segment.end.rawValue,
                 segment.bytes,

@@ -206,24 +206,34 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
-    @Test func `notes of share groups count towards the size of the log`() async throws {
+    @Test func `notes of share groups fill a segment, but do not count for retention`()
+        async throws
+    {
         let (broker, client) = try await start()
         try await produce(client, testBatch(["a"]))
-        let size = {
-            try await broker.reference.run { $0.shard.table.partition("t", 0)?.history.bytes ?? 0 }
+        func history(of broker: TestBroker) async throws -> LogHistory {
+            try #require(await broker.reference.run { $0.shard.table.partition("t", 0)?.history })
         }
-        let before = try await size()
+        let before = try await history(of: broker)
         #expect(try await ShareMember("1", broker).fetch() == ["ax1"])
-        let after = try await size()
-        #expect(after > before)
+        var after = try await history(of: broker)
+        #expect(after.open.bytes > before.open.bytes && after.bytes == before.bytes)
         try await broker.stop()
         let again = try await TestBroker.start(after: broker)
         await again.waitForLeaders(of: "t")
-        #expect(
-            try await again.reference.run { $0.shard.table.partition("t", 0)?.history.bytes }
-                == after
-        )
+        #expect(try await history(of: again).bytes == before.bytes)
         try await again.stop()
+
+        // However much is read, the record stays.
+        let retention = Retention(TopicConfigs([ConfigEntry("retention.bytes", "1000")]), place: 0)
+        for _ in 0..<3 {
+            after.appendNote(bytes: 1 << 30, isOfShares: true)
+            #expect(retention.command(for: after, now: 1, noticed: 1) == .endSegment(time: 1))
+            after.apply(.endSegment(time: 1), at: 1)
+        }
+        #expect(retention.command(for: after, now: 1, noticed: 1) == nil)
+        after.apply(.trim(1), at: 1)
+        #expect(after.bytes == 0)
     }
 
     @Test(arguments: [false, true])
