@@ -45,7 +45,7 @@ import Testing
     static func ofActivity(_ api: ApiKey) -> Outcome {
         var request = DescribeActivityRequest()
         request.series = Array(repeating: DescribeActivityRequest.WantedSeries(), count: 30_000)
-        return refused(api, request, "exceeds its limit")
+        return refused(api, request, "more than \(ActivityHandlers.seriesMax) elements")
     }
 
     static func outcome(of api: ApiKey) -> Outcome {
