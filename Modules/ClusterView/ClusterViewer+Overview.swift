@@ -10,9 +10,10 @@ extension ClusterViewer {
     public func overview() async throws(KafkaClientError) -> Overview {
         try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
             var overview = try await judged.value { () throws(KafkaClientError) in
-                let overview = try await self.judge()
-                // The survey has a life of its own; this one must not make it look older.
-                return (overview, Self.life(overview.partitionCount) / 2)
+                let survey = try await self.currentSurvey()
+                let overview = try await self.judge(survey)
+                // It must not outlive the survey that it judges.
+                return (overview, min(Self.life(survey.partitionCount) / 2, survey.end - .now))
             }
             overview.add(try await currentActivity())
             overview.time = Self.now
@@ -20,8 +21,7 @@ extension ClusterViewer {
         }
     }
 
-    private func judge() async throws(KafkaClientError) -> Overview {
-        let survey = try await currentSurvey()
+    private func judge(_ survey: Survey) async throws(KafkaClientError) -> Overview {
         let cluster = survey.cluster
         guard !cluster.isPartial, cluster.brokersWithoutListener.isEmpty else {
             return Overview(partial: cluster)

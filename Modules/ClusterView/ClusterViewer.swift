@@ -15,6 +15,7 @@ public actor ClusterViewer {
 
     let client: ClusterClient
     private let survey = SharedAnswer<Survey>()
+    private var surveyLife = SurveyLife()
     private let activity = SharedAnswer<Activity>()
     let judged = SharedAnswer<Overview>()
     let groupList = SharedAnswer<GroupList>()
@@ -47,10 +48,17 @@ public actor ClusterViewer {
 
     /// The brokers that answer, and all topics.
     func currentSurvey() async throws(KafkaClientError) -> Survey {
-        try await survey.value { [client] () throws(KafkaClientError) in
-            let survey = Survey(try await client.survey())
-            return (survey, Self.life(survey.partitionCount))
+        try await survey.value { [self] () throws(KafkaClientError) in
+            let start = ContinuousClock.now
+            var survey = Survey(try await client.survey())
+            let life = await life(of: survey, took: .now - start)
+            survey.end = .now + life
+            return (survey, life)
         }
+    }
+
+    private func life(of survey: Survey, took: Duration) -> Duration {
+        surveyLife.next(survey, took: took, at: .now)
     }
 
     /// What the brokers do now.
@@ -100,6 +108,8 @@ public actor ClusterViewer {
 struct Survey: Sendable {
     let cluster: ClusterDescription
     let partitionCount: Int
+    /// Until when it is kept.
+    var end = ContinuousClock.now
     private let places: [String: Int]
     private let addresses: [Int32: Address]
 

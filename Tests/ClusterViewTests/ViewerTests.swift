@@ -91,6 +91,68 @@ import Testing
         #expect(overview.brokers.map(\.replicasBehind) == [0, 10_000])
     }
 
+    /// Broker 1 with one topic, of whose partitions the first ones have a leader.
+    private func cluster(partitions: Int32, led: Int32) -> ClusterDescription {
+        let partitions = (0..<partitions).map {
+            PartitionDescription(
+                id: $0,
+                leader: $0 < led ? 1 : -1,
+                leaderEpoch: 1,
+                replicas: [1, 2],
+                inSync: $0 < led ? [1] : [],
+                offline: []
+            )
+        }
+        return ClusterDescription(
+            controllerID: 1,
+            brokers: [BrokerDescription(id: 1, address: Address(host: "h", port: 1))],
+            topics: [
+                TopicDescription(name: "t", id: .zero, isInternal: false, partitions: partitions)
+            ]
+        )
+    }
+
+    @Test func `the survey of a large cluster is kept for long only while nothing changes`() {
+        var life = SurveyLife()
+        let start = ContinuousClock.now
+        let looks: [(second: Int, led: Int32)] = [
+            (0, 3_000), (1, 9_000), (2, 10_000), (6, 10_000), (60, 10_000), (70, 9_999),
+        ]
+        let lives = looks.map { second, led in
+            life.next(
+                Survey(cluster(partitions: 10_000, led: led)),
+                took: .zero,
+                at: start + .seconds(second)
+            )
+        }
+        #expect(lives == [1, 1, 1, 4, 10, 1].map { Duration.seconds($0) })
+        let slow = Survey(cluster(partitions: 10_000, led: 5))
+        #expect(life.next(slow, took: .seconds(2), at: start + .seconds(80)) == .seconds(8))
+    }
+
+    @Test func `the overview tells what moves, and a replica that is coming is not behind`() {
+        let move = ReassignmentDescription(
+            partition: name,
+            replicas: [1, 2],
+            adding: [2],
+            removing: [1]
+        )
+        let overview = Overview(
+            ClusterReport(
+                cluster: cluster(partitions: 2, led: 2),
+                moves: [move],
+                controllers: .failure(.closed),
+                copiesMin: [:],
+                leavingBrokers: [],
+                addresses: [:]
+            )
+        )
+        #expect(overview.moveCount == 1 && overview.moves.map(\.adding) == [[2]])
+        #expect(overview.brokers.map(\.replicasGoing) == [1, 0])
+        #expect(overview.brokers.map(\.replicasComing) == [0, 1])
+        #expect(overview.brokers.map(\.replicasBehind) == [0, 1])
+    }
+
     @Test func `groups may be missing while a coordinator does not answer`() {
         func survey(_ leaders: [String: Int32]) -> Survey {
             let topics = leaders.map { name, leader in
