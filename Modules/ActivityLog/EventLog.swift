@@ -13,12 +13,16 @@ public final class EventLog: Sendable {
     public static let linesMax = 1_000
     /// How many of the last lines may count a new event in.
     private static let openLines = 32
+    /// How many elections one line counts.
+    private static let electionsMax = 100_000
 
     private struct Line {
         /// Rises by one with each line; it says where the line lies on disk.
         var number: Int64
         var event: LoggedEvent
         var isSaved = false
+        /// The Raft groups whose elections it counts, as long as more may come.
+        var elected: Set<Int> = []
     }
 
     private let source: String
@@ -55,19 +59,34 @@ public final class EventLog: Sendable {
             entry.value(of: "MARTLET_FORMER_LEADER").map { "broker \($0)" }
             ?? entry.value(of: "MARTLET_PEER") ?? ""
         event.cut()
+        let group =
+            kind.id == .leaderElected ? entry.value(of: "MARTLET_GROUP").flatMap { Int($0) } : nil
         lines.withLock { lines in
-            let place = lines.indices.suffix(kind.isCounted ? Self.openLines : 0).last {
+            var place = lines.indices.suffix(kind.isCounted ? Self.openLines : 0).last {
                 let open = lines[$0].event
+                // Shards read the clock before they get here, so a time may be a little older.
                 return open.run == run && open.isLike(event)
-                    && (0...EventKind.pauseMax).contains(event.time - open.lastTime)
+                    && (-1_000...EventKind.pauseMax).contains(event.time - open.lastTime)
             }
-            guard let place else { return Self.append(event, to: &lines) }
-            lines[place].event.add(event)
-            lines[place].isSaved = false
+            // The count of elections is shown as one of partitions, so none is counted twice.
+            if let group, let open = place,
+                lines[open].elected.contains(group)
+                    || lines[open].elected.count >= Self.electionsMax
+            {
+                (lines[open].elected, place) = ([], nil)
+            }
+            if let place {
+                lines[place].event.add(event)
+                lines[place].isSaved = false
+            } else {
+                Self.append(event, to: &lines)
+            }
+            if let group { lines[place ?? lines.count - 1].elected.insert(group) }
         }
     }
 
     private static func append(_ event: LoggedEvent, to lines: inout Deque<Line>) {
+        if lines.count >= openLines { lines[lines.count - openLines].elected = [] }
         lines.append(Line(number: (lines.last?.number ?? -1) + 1, event: event))
         if lines.count > linesMax { lines.removeFirst() }
     }

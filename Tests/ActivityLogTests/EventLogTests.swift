@@ -33,6 +33,14 @@ extension EventLog {
         #expect(log.all[0].lastTime == noon + 9_999)
     }
 
+    @Test func `a line of elections counts no partition twice`() {
+        // The third comes from a shard that has read the clock before the second.
+        for (time, group) in [(0, 1), (5, 2), (4, 3), (900, 1), (901, 2), (2_000, 2)] {
+            log.log(.leaderElected, at: Int64(time), ["MARTLET_GROUP": "\(group)"])
+        }
+        #expect(log.all.map(\.count) == [3, 2, 1])
+    }
+
     @Test func `what strangers cause and what the controllers keep is left out`() {
         log.log(.loginRefused, at: 0)
         log.log(.reassignmentStarted, at: 0, [AuditEvent.changeField: "4"])

@@ -46,6 +46,32 @@ import Testing
         #expect(ClusterEvents(answers, brokers: [1, 2, 3]).gaps.count == 1)
     }
 
+    @Test func `the partitions of a broker that starts again at once are not counted twice`() {
+        let answers = [1, 2].map { (broker: Int32) in
+            let runs = [1, 2].map { (run: Int64) in
+                event("broker \(broker)", .leaderElected, at: 500 + 3 * run, count: 30, run: run)
+            }
+            return (broker, runs)
+        }
+        let titles = lines(Dictionary(uniqueKeysWithValues: answers)).map(\.title)
+        #expect(titles == ["60 partitions got a leader", "60 partitions got a leader"])
+    }
+
+    @Test func `a line of elections says how long they went on`() {
+        var elected = event("broker 1", .leaderElected, at: 500, count: 3)
+        elected.lastTime += 6_500
+        #expect(
+            lines([1: [elected]]).map(\.title) == ["3 partitions got a leader within 7 seconds"]
+        )
+    }
+
+    @Test func `certificates, damage and repair are told with their explanations`() {
+        let ids: [MessageID] = [.certificateExpires, .entryDamaged, .entryRepaired]
+        let lines = lines([1: zip(ids, 1...).map { event("broker 1", $0, at: $1) }])
+        #expect(lines.map(\.category) == [.storage, .storage, .security])
+        #expect(lines.allSatisfy { !$0.title.isEmpty && $0.explanation?.isEmpty == false })
+    }
+
     @Test func `the former leader's events say why, as in martlet why`() {
         func cause(_ reason: String, _ former: LoggedEvent...) -> String? {
             let ready = event("broker 1", .daemonReady, at: 1)

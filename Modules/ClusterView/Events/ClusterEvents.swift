@@ -42,7 +42,10 @@ struct ClusterEvents: Sendable {
                 joined[$0].event.isLike(event)
                     && event.time - joined[$0].event.lastTime <= EventKind.pauseMax
             }
-            if let place {
+            // Where a broker has begun a new line of elections, as after a restart, the partitions
+            // are the same again and must not be added up.
+            if let place, kind.id != .leaderElected || !joined[place].sources.contains(event.source)
+            {
                 joined[place].event.add(event)
                 joined[place].sources.insert(event.source)
             } else {
@@ -86,10 +89,13 @@ struct ClusterEvents: Sendable {
         case .leaderElected:
             let topic = event.topic.isEmpty ? "" : " of \(event.topic)"
             let partitions = Words.count(Int(event.count), "partition") + topic
-            guard !event.peer.isEmpty else { return "\(partitions) got a leader" }
+            // The line stands at the time of the first one, before the causes of the others.
+            let seconds = (event.lastTime - event.time + 999) / 1_000
+            let span = seconds > 2 ? " within \(Words.span(milliseconds: seconds * 1_000))" : ""
+            guard !event.peer.isEmpty else { return "\(partitions) got a leader\(span)" }
             guard sources != [event.peer] else { return "\(who) leads \(partitions) again" }
             let leaders = sources.count == 1 ? who : Words.count(sources.count, "broker")
-            return "\(leaders) took over \(partitions) from \(event.peer)"
+            return "\(leaders) took over \(partitions) from \(event.peer)\(span)"
         case .daemonReady: return "\(who) is ready"
         case .daemonStopping: return "\(who) begins to stop"
         case .daemonStopped: return "\(who) has ended"
