@@ -8,33 +8,9 @@ extension Shard {
     /// What has happened here since the last call, and where partitions and groups stand.
     func takeActivity() -> ActivityNotes {
         var notes = ActivityNotes()
-        var logBytes: UInt64 = 0
-        // The partitions of a topic mostly follow each other, and then its name is looked up once.
-        var open: (name: String, isOfClients: Bool, notes: ActivityNotes.Topic)?
-        func close() {
-            guard let topic = open.take(), topic.isOfClients,
-                topic.notes.ends.hasAny || topic.notes.traffic != Traffic()
-            else { return }
-            notes.topics[topic.name] = topic.notes
-        }
-        for partition in table.all {
-            if open?.name != partition.topic {
-                close()
-                let known = notes.topics.removeValue(forKey: partition.topic)
-                open = (partition.topic, partition.holdsClientRecords, known ?? .init())
-            }
-            let bytes =
-                partition.compaction == nil
-                ? partition.history.bytes : partition.storedHistory.bytes
-            logBytes &+= bytes
-            open?.notes.traffic.add(partition.traffic)
-            partition.traffic = Traffic()
-            guard partition.isConfirmedLeader else { continue }
-            open?.notes.bytes &+= Int64(clamping: bytes)
-            open?.notes.ends.add(partition.highWatermark.rawValue, of: partition.id)
-        }
-        close()
-        notes.levels[.logBytes] = Double(logBytes)
+        topicActivity.look(at: table)
+        notes.topics = topicActivity.topics
+        notes.levels[.logBytes] = Double(topicActivity.logBytes)
         notes.commits = commits()
         addShareGroups(to: &notes)
         return notes

@@ -72,6 +72,7 @@ final class Shard {
     var recentStarts: [RaftGroupID: RequestID] = [:]
     var preferredLeaders = PreferredLeaders()
     var transactionWatch = TransactionWatch()
+    var topicActivity = TopicActivity()
     /// For which metadata and partitions `noteAssignments` has looked last.
     private var noted = NotedAssignments()
     /// Called when a partition here has another leader.

@@ -45,6 +45,33 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a look adds up only the topics in which something has changed`() async throws {
+        let broker = try await TestBroker.start()
+        for name in ["idle", "busy"] { try await broker.createTopic(name) }
+        func look() async throws -> (changed: Int, bytes: [String: Int64]) {
+            try await broker.reference.all { broker in
+                let changed = broker.shard.topicActivity.look(at: broker.shard.table)
+                return (changed, broker.shard.topicActivity.topics.mapValues(\.bytes))
+            }.reduce((0, [:])) { ($0.0 + $1.0, $0.1.merging($1.1, uniquingKeysWith: +)) }
+        }
+        let first = try await look()
+        #expect(first.changed == 2 && first.bytes.keys.sorted() == ["busy", "idle"])
+        #expect(try await look() == (0, first.bytes))
+
+        let produce = ServingTests.produceRequest("busy", 0, testBatch(["a"]))
+        _ = try await broker.client().call(.produce, 9, produce, ProduceResponse.self)
+        let written = try await look()
+        #expect(written.changed == 1 && written.bytes["idle"] == first.bytes["idle"])
+        #expect(written.bytes["busy"] ?? 0 > first.bytes["busy"] ?? 0)
+        // Its traffic falls to nothing once.
+        #expect(try await look() == (1, written.bytes))
+        #expect(try await look() == (0, written.bytes))
+
+        try await broker.createTopic("new")
+        #expect(try await look().bytes.keys.sorted() == ["busy", "idle", "new"])
+        try await broker.stop()
+    }
+
     @Test func `a user sees only the topics and groups that the rules show`() async throws {
         let broker = try await TestBroker.start(change: { $0.superUsers = [] })
         try await broker.reference.run { broker in
