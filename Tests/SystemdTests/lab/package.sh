@@ -48,9 +48,39 @@ ip link set lo up
 # A minimal system leaves manuals out.
 rm -f /etc/dpkg/dpkg.cfg.d/docker
 
-section "install"
+section "the first lines of the README"
+# They are read from the package and typed one after the other, without a pause, by a user who is
+# not root. This system has no sudo.
+readme=$(dpkg-deb --fsys-tarfile "$old" | tar -xO ./usr/share/doc/martlet/README.md | head -n 20)
+address=$(grep -o -m 1 'http://[^>]*' <<<"$readme")
+host=$(cut -d / -f 3 <<<"$address")
+page() {
+    perl -MIO::Socket::INET -e '
+        my $s = IO::Socket::INET->new($ARGV[0]) or die;
+        print $s "GET $ARGV[1] HTTP/1.0\r\nHost: $ARGV[0]\r\n\r\n"; print <$s>' "$host" "$1"
+}
+useradd --create-home newcomer
+mkdir -m 755 /tmp/downloads
+cp "$old" /tmp/downloads
+cd /tmp/downloads || exit
 begin=$SECONDS
-t "apt installs it" apt install "$old"
+while IFS= read -r -u 3 line; do
+    user=newcomer
+    [[ $line != "sudo "* ]] || user=root
+    t "${line%%  *}" runuser -u $user -- bash -c "${line#sudo }"
+done 3< <(sed -n '/^```sh$/,/^```$/{/^```/!p}' <<<"$readme")
+cd /
+has "$address is a page" "$(page /)" "app.js"
+has "whose script is there" "$(page /app.js)" "200 OK"
+# The page #/messages?topic=NAME asks the API for messages?topic=NAME.
+has "and which has the message" "$(page "/api/v1/${address#*#/}" | grep -o '"text"[^,}]*')" \
+    '"my first message"'
+t "$((SECONDS - begin)) s after apt began" test $((SECONDS - begin)) -lt 120
+has "as shipped the page only reads" "$(page /api/v1/session | grep -o '"writers"[^,}]*')" nobody
+t "the topic is deleted" martlet topic delete hello --yes
+
+# The journal is still read from the installation on.
+echo "# what is installed"
 eq "both daemons run" "$(states)" "active active"
 eq "both are enabled" "$(systemctl is-enabled brokerd controllerd | xargs)" "enabled enabled"
 eq "the user is made" "$(getent passwd martlet | cut -d: -f6)" /var/lib/martlet
@@ -63,24 +93,16 @@ has "and what the controller is" "$(j -u controllerd -o cat)" \
     "controllerd is ready: controller 1, peers on 127.0.0.1:9190"
 has "journalctl -x explains it" "$(j -x -u brokerd)" "Subject: The daemon is ready and answers"
 eq "nothing warns" "$(j -u brokerd -u controllerd -p warning -o cat)" ""
-for page in man8/brokerd.8 man8/controllerd.8 man1/martlet-topic.1 man5/martlet.yaml.5; do
+for page in man8/brokerd.8 man8/controllerd.8 man1/martlet-topic.1 man5/martlet.yaml.5 \
+    man7/martlet-console.7; do
     t "$page is there" test -s "/usr/share/man/$page.gz"
 done
+for example in compress@.service compress.yaml; do
+    t "the activator's $example is there" test -s "/usr/share/doc/martlet/examples/$example"
+done
+t "so is its own unit" systemctl cat martlet-activatord@.service
 t "completion is there" test -s /usr/share/bash-completion/completions/martlet
 t "dpkg finds every file as it was shipped" dpkg --verify martlet
-
-section "the first lines of the README"
-page() {
-    perl -MIO::Socket::INET -e '
-        my $s = IO::Socket::INET->new("127.0.0.1:9644") or die;
-        print $s "GET $ARGV[0] HTTP/1.0\r\nHost: 127.0.0.1:9644\r\n\r\n"; print <$s>' "$1"
-}
-t "a topic is made" martlet topic create hello
-t "a message is written" sh -c "echo 'my first message' | martlet produce hello"
-has "the page is there" "$(page /)" "Broker 1 serves"
-has "and has the message" "$(page '/api/v1/messages?topic=hello')" "my first message"
-t "$((SECONDS - begin)) s after apt began" test $((SECONDS - begin)) -lt 120
-t "the topic is deleted" martlet topic delete hello --yes
 
 section "upgrade under load"
 t "a topic is made" martlet topic create orders --partitions 3 --replication-factor 1
