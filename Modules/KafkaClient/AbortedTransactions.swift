@@ -34,7 +34,7 @@ struct AbortedTransactions {
     }
 
     /// Whether a marker says "aborted": two bytes of version, then two for the kind, which is 0.
-    private static func endsAborted(_ header: RecordBatchHeader, _ bytes: ByteBuffer) -> Bool {
+    static func endsAborted(_ header: RecordBatchHeader, _ bytes: ByteBuffer) -> Bool {
         let records = Array(bytes.readableBytesView.dropFirst(RecordBatchHeader.size))
         var iterator = RecordIterator(records, count: header.recordCount)
         guard let key = iterator.next()?.key, key.count >= 4 else { return false }

@@ -1,16 +1,18 @@
 import KafkaProtocol
 import Model
 import NIOCore
+import RecordBatch
 
 // A look into partitions, for those who show records to people.
 extension ClusterClient {
     /// What a leader has answered for each partition.
     public typealias Peeked = [PartitionName: Result<[FetchedBatch], KafkaClientError>]
 
-    /// Fetches once from each leader, without waiting for records and without another try.
+    /// Fetches from each leader, without waiting for records and without another try.
     ///
     /// The leaders are those that the last description of the topics has named. A partition gets no
-    /// batches if it has none from its offset on, or if its leader's answer is full.
+    /// batches if it has none from its offset on, or if its leader's answer is full. The records
+    /// of all transactions are among them, and ``FetchedBatch/transaction`` says how these stand.
     ///
     /// - Parameters:
     ///   - starts: the partitions and their offsets; earlier ones are served first.
@@ -36,11 +38,37 @@ extension ClusterClient {
         at leader: Address?,
         bytesMax: Int
     ) async -> Peeked {
+        var found = await fetch(starts, at: leader, bytesMax: bytesMax, readsCommitted: false)
+        // Only a reader of committed records is told which transactions were aborted.
+        let unclear = starts.compactMap { name, _ in
+            let first = try? found[name]?.get().first(where: \.lacksOutcome)
+            return first.map { (name, max($0.start, $0.header.baseOffset.rawValue)) }
+        }
+        guard !unclear.isEmpty else { return found }
+        let stable = await fetch(unclear, at: leader, bytesMax: bytesMax, readsCommitted: true)
+        for (name, answer) in stable {
+            guard var batches = try? found[name]?.get() else { continue }
+            batches.noteOutcomes(from: (try? answer.get()) ?? [])
+            found[name] = .success(batches)
+        }
+        return found
+    }
+
+    private func fetch(
+        _ starts: [(PartitionName, Int64)],
+        at leader: Address?,
+        bytesMax: Int,
+        readsCommitted: Bool
+    ) async -> Peeked {
         let offsets = Dictionary(starts) { $1 }
         let response: FetchResponse
         do throws(KafkaClientError) {
             guard let leader else { throw .refused(.leaderNotAvailable, message: nil) }
-            let request = FetchRequest(peeking: starts, bytesMax: bytesMax)
+            let request = FetchRequest(
+                peeking: starts,
+                bytesMax: bytesMax,
+                readsCommitted: readsCommitted
+            )
             response = try await once { core, done in
                 core.connection(to: leader) { result in
                     switch result {
@@ -60,12 +88,15 @@ extension ClusterClient {
                 guard let start = offsets[name] else { continue }
                 found[name] = Result { () throws(KafkaClientError) in
                     if let error = KafkaClientError(code: answer.errorCode) { throw error }
-                    return try FetchedBatch.split(
+                    var batches = try FetchedBatch.split(
                         answer.records ?? ByteBuffer(),
                         partition: name,
                         start: start,
-                        highWatermark: answer.highWatermark
+                        highWatermark: answer.highWatermark,
+                        aborted: readsCommitted ? answer.abortedTransactions ?? [] : []
                     )
+                    if !readsCommitted { batches.noteOutcomes(lastStable: answer.lastStableOffset) }
+                    return batches
                 }
             }
         }
@@ -74,8 +105,10 @@ extension ClusterClient {
 }
 
 extension FetchRequest {
-    fileprivate init(peeking starts: [(PartitionName, Int64)], bytesMax: Int) {
+    fileprivate init(peeking starts: [(PartitionName, Int64)], bytesMax: Int, readsCommitted: Bool)
+    {
         self.init()
+        isolationLevel = readsCommitted ? 1 : 0
         replicaId = -1
         maxWaitMs = 0
         minBytes = 0

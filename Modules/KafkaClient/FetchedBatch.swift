@@ -33,6 +33,8 @@ public struct FetchedBatch: Sendable {
     /// Whether it belongs to a transaction that was aborted; only known where a consumer leaves out
     /// what is not committed.
     public let isAborted: Bool
+    /// How its transaction stands; only ``ClusterClient/peek(_:bytesMax:)`` finds that out.
+    public internal(set) var transaction: TransactionOutcome?
 
     /// The offset behind its last record.
     public var next: Int64 { header.lastOffset.rawValue &+ 1 }

@@ -20,6 +20,7 @@ extension ClusterTests {
         @Test func `all answers are right, and as the OpenAPI document says`() async throws {
             var shape = ClusterShape()
             shape.brokerSettings["console"] = "\n  produce: true"
+            shape.brokerSettings["transaction_topic_partitions"] = "1"
             try await run("plain", shape)
         }
 

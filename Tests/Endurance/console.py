@@ -14,6 +14,7 @@ from confluent_kafka import admin as kafka
 SCRIPT = "<img src=x onerror=window.hacked=1><script>window.hacked=1</script>"
 GROUP = f"{SCRIPT}/../?&#\u202edrowssap"
 LONG_TOPIC = "w" * 249
+SMALL = {"offsets_topic_partitions": 3, "transaction_topic_partitions": 3}
 
 
 def page(name="", broker="broker1", /, **parameters):
@@ -29,7 +30,7 @@ def write(cluster, topic, *records):
 
 def browser(binaries, home, promise, partitions):
     """Every page in Chromium: hostile names, a phone, a login, killed brokers, many partitions."""
-    with Cluster(binaries, home, offsets_topic_partitions=3) as cluster, Chromium() as chromium:
+    with Cluster(binaries, home, **SMALL) as cluster, Chromium() as chromium:
         cluster.change("^  produce: false", "  produce: true", "broker1")
         # Visitors of broker 2 log in.
         cluster.change("^  listener: auto", "  listener: client", "broker1", "broker3")
@@ -41,6 +42,7 @@ def browser(binaries, home, promise, partitions):
         cluster.create("orders", 3)
         cluster.create(LONG_TOPIC)
         messages(cluster, chromium, promise)
+        transactions(cluster, chromium, promise)
         hostile(cluster, chromium, promise)
         login(cluster, chromium, promise)
         kills(cluster, chromium, promise)
@@ -78,6 +80,20 @@ def messages(cluster, chromium, promise):
     until("the download is there", lambda: file.exists() and file.stat().st_size)
     is_same = file.read_text() == records[7]["value"]
     promise("messages are leafed through, written, found, downloaded", file.name, is_same)
+
+
+def transactions(cluster, chromium, promise):
+    producer = Producer({**cluster.client, "transactional.id": "shop"}, logger=QUIET)
+    producer.init_transactions(60)
+    chromium.open(page("messages", topic="orders"), "50 messages")
+    for outcome, end in [("aborted", producer.abort_transaction), ("committed", producer.commit_transaction)]:
+        producer.begin_transaction()
+        producer.produce("orders", f"to be {outcome}")
+        until("it is written", lambda: producer.flush(1) == 0)
+        chromium.shows(f"open to be {outcome}")
+        end(60)
+        seconds = chromium.shows(f"{outcome} to be {outcome}")
+    promise("an open transaction shows, and then how it has ended", f"after {seconds:.1f} s", True)
 
 
 def hostile(cluster, chromium, promise):
@@ -174,7 +190,11 @@ def kills(cluster, chromium, promise):
 
 
 def many(cluster, chromium, promise, partitions):
+    # The overview is open meanwhile, and so sees partitions that have no leader yet.
+    chromium.open(page(), "All is well")
     cluster.create("many", partitions, copies=1)
+    late = chromium.shows("All is well", "3 topics on")
+    promise(f"the overview follows {partitions:,} new partitions", f"after {late:.1f} s", late < 8)
     write(cluster, "many", {"value": "far behind", "partition": partitions - 1})
     seconds = [
         chromium.open(page("topics"), f"{partitions:,} × 1 replica"),
@@ -188,7 +208,7 @@ def many(cluster, chromium, promise, partitions):
     promise(
         f"pages stay small and quick with {partitions:,} partitions",
         f"{', '.join(f'{one:.1f}' for one in seconds)} s; {size} elements",
-        max(seconds) < 15 and size < 2000,
+        max(seconds) < 2 and size < 2000,
     )
 
 

@@ -36,8 +36,10 @@ struct ShownMessage: Encodable, Equatable {
     let value: ShownBytes?
     let headers: [Header]
     let headerCount: Int
-    /// Whether it was written in a transaction, which may be open or aborted.
+    /// Whether it was written in a transaction.
     let isTransactional: Bool
+    /// How that stands; nil also if the leader has not told.
+    let transaction: TransactionOutcome?
 
     init(_ record: FetchedRecord, in batch: FetchedBatch) {
         partition = batch.partition.partition
@@ -53,6 +55,7 @@ struct ShownMessage: Encodable, Equatable {
         }
         headerCount = record.headers.count
         isTransactional = batch.header.attributes.contains(.transactional)
+        transaction = batch.transaction
     }
 }
 

@@ -8,6 +8,14 @@ import { bytes, moment, number } from "./words.js";
 /** More would make a browser slow; the download has all. */
 const SHOWN_BYTES_MAX = 256 * 1024;
 
+/** For each outcome of a transaction: the tone of its tag, and what it means. */
+const TRANSACTIONS = {
+  committed: ["good", "Its transaction was committed."],
+  aborted: ["bad", "Its transaction was aborted: readers of committed messages never get it."],
+  open: ["warn", "When it was read, its transaction or an earlier one had not ended."],
+  transaction: [null, "Written in a transaction. The leader has not told how that has ended."],
+};
+
 const raw = ({ text, base64 }) => text != null ? new TextEncoder().encode(text)
   : Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
 const hex = (data) => Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
@@ -111,13 +119,16 @@ class MessageRow extends Picture {
   #drawn;
 
   draw() {
-    // A message never changes, and a list holds hundreds.
-    if (this.#drawn !== this.#isOpen) super.draw();
-    this.#drawn = this.#isOpen;
+    // Nothing else of a message changes, and a list holds hundreds.
+    const state = `${this.#isOpen} ${this.model.transaction}`;
+    if (this.#drawn !== state) super.draw();
+    this.#drawn = state;
   }
 
   render(message) {
     const { topic, partition, offset, key, value, headers, header_count: headerCount } = message;
+    const outcome = message.is_transactional && (message.transaction ?? "transaction");
+    const [tone, meaning] = TRANSACTIONS[outcome] ?? [];
     const ontoggle = ({ target }) => {
       this.#isOpen = target.open;
       this.draw();
@@ -128,7 +139,7 @@ class MessageRow extends Picture {
       h("summary", h("time.muted", moment(message.time)),
         h("span.muted", `${partition} · ${number(offset)}`),
         h("bdi.key", key && preview(key)), h("bdi.preview",
-          message.is_transactional && [tag("transaction"), " "], preview(value))),
+          outcome && [tag(outcome, tone), " "], preview(value))),
       this.#isOpen && h("div.opened",
         h("div", part("value") ?? h("p.muted", "No value: this is a tombstone.")),
         h("div", part("key") ?? h("p.muted", "No key."),
@@ -137,8 +148,7 @@ class MessageRow extends Picture {
               && h("span.muted", `the first ${headers.length} of ${number(headerCount)}`)),
             h("dl.headers", headers.map((header) => h("div", h("dt", h("bdi", header.name)),
               h("dd", h("bdi", preview(header.value)), header.value?.is_cut && "…"))))),
-          message.is_transactional
-            && h("p.muted", "Written in a transaction, which may be open or aborted."))));
+          meaning && h("p.muted", meaning))));
   }
 }
 customElements.define("message-row", MessageRow);

@@ -35,8 +35,11 @@ export class MessagesView extends View {
     const { start, at } = this.parameters;
     const old = this.data;
     // Where a partition had no leader, nobody knows from where on its messages are new.
-    const isPartial = old?.partitions_silent > 0 && this.#isLive && !this.parameters.search;
-    if (!old || old.isOutdated || isPartial) {
+    const isPartial = old?.partitions_silent > 0;
+    // Only reading a message again tells how its transaction has ended.
+    const hasOpen = this.#isNewest && old?.messages.some((one) => one.transaction === "open");
+    const readsAgain = (isPartial || hasOpen) && this.#isLive && !this.parameters.search;
+    if (!old || old.isOutdated || readsAgain) {
       const from = { offset: { offset: at ?? 0 }, time: { time: Date.parse(at) || 0 } }[start];
       return this.#ask(from);
     }

@@ -148,6 +148,39 @@ def messages():
     api("messages", topic="none", status=404)
 
 
+def transactions():
+    create("paid")
+    first, second = (Producer({**client, "transactional.id": name}) for name in "ab")
+
+    def write(producer, *texts):
+        producer.begin_transaction()
+        for text in texts:
+            producer.produce("paid", text)
+            assert producer.flush(60) == 0
+
+    def outcomes(**parameters):
+        page = api("messages", topic="paid", order="oldest", **parameters)
+        return [(m["value"]["text"][0], m.get("transaction")) for m in page["messages"]]
+
+    for producer in (first, second):
+        producer.init_transactions(60)
+    write(first, "a")
+    write(second, "b")
+    assert outcomes() == [("a", "open"), ("b", "open")]
+    second.abort_transaction(60)
+    until("an end shows behind an open transaction", lambda: outcomes() == [("a", "open"), ("b", "aborted")])
+    # No answer of the leader holds both these messages and their markers.
+    write(second, "c", *["d" * 900_000] * 5)
+    first.commit_transaction(60)
+    write(first, "e", *["f" * 900_000] * 5)
+    second.abort_transaction(60)
+    first.commit_transaction(60)
+    ended = [("a", "committed"), ("b", "aborted"), ("c", "aborted")]
+    ended += [("d", "aborted")] * 5 + [("e", "committed")] + [("f", "committed")] * 5
+    until("all ends show", lambda: outcomes() == ended)
+    assert "transaction" not in api("messages", topic="orders", limit=1)["messages"][0]
+
+
 def plain():
     create("orders", partitions=3)
     messages()
@@ -167,6 +200,7 @@ def plain():
     assert b"<h1>The cluster is healthy</h1>" in fetch("/status")[1]
     api("overview", headers={"Host": "evil.example"}, status=421)
     consumer.close()
+    transactions()
     described = {(path, method) for path, methods in document["paths"].items() for method in methods}
     assert described - asked == {("/session", "post"), ("/session", "delete")}, described - asked
 
