@@ -30,7 +30,7 @@ import Testing
 
     func sources(of module: String) -> [(path: String, scan: SourceScanner)] {
         repository.files(under: "Modules/\(module)", suffix: ".swift")
-            .map { ($0, SourceScanner(repository.lines($0))) }
+            .map { ($0, repository.scan($0)) }
     }
 
     @Test func `the top level holds exactly what it should`() {
@@ -199,7 +199,7 @@ import Testing
             + repository.files(under: "Tools", suffix: ".swift")
         var decoders = 0
         for path in paths {
-            let code = SourceScanner(repository.lines(path)).code.map(\.text)
+            let code = repository.scan(path).code.map(\.text)
             guard code.contains(where: { $0.contains("JSONDecoder()") }) else { continue }
             decoders += 1
             let isBounded = code.contains { $0.contains("JSONNesting.validate(") }

@@ -11,7 +11,7 @@ import Testing
     /// beforehand, comes through.
     @Test func `no tuple is made around an await`() {
         for path in repository.handwritten {
-            for (line, text) in SourceScanner(repository.lines(path)).code
+            for (line, text) in repository.scan(path).code
             where Self.makesTupleAroundAwait(text) {
                 Issue.record("\(path):\(line): await first, then make the tuple")
             }

@@ -1,4 +1,5 @@
 import Foundation
+import Synchronization
 
 /// The source tree that the tidy rules read.
 struct Repository {
@@ -39,6 +40,17 @@ struct Repository {
         guard let text = try? String(contentsOf: url, encoding: .utf8) else { return [] }
         return text.split(separator: "\n", omittingEmptySubsequences: false)
     }
+
+    /// What a Swift file holds; many rules ask for every file, so each is scanned only once.
+    func scan(_ path: String) -> SourceScanner {
+        let file = root.appendingPathComponent(path).path
+        if let known = Self.scans.withLock({ $0[file] }) { return known }
+        let scan = SourceScanner(lines(path))
+        Self.scans.withLock { $0[file] = scan }
+        return scan
+    }
+
+    private static let scans = Mutex<[String: SourceScanner]>([:])
 
     /// Whether a path exists.
     func exists(_ path: String) -> Bool {

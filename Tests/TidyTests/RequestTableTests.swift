@@ -15,7 +15,7 @@ import Testing
 
     /// A file's code as one text: comments gone, strings emptied, spaces squeezed.
     private func code(_ path: String) -> String {
-        SourceScanner(repository.lines(path)).code
+        repository.scan(path).code
             .map { $0.text.trimmingCharacters(in: .whitespaces) }
             .joined(separator: " ")
     }
@@ -40,7 +40,7 @@ import Testing
 
     private func cases(of path: String) -> Set<String> {
         Set(
-            SourceScanner(repository.lines(path)).code.compactMap { line in
+            repository.scan(path).code.compactMap { line in
                 let words = line.text.split(separator: " ")
                 guard words.count == 4, words[0] == "case", words[2] == "=" else { return nil }
                 return String(words[1])
