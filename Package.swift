@@ -13,11 +13,11 @@ let settings: [SwiftSetting] = [
 /// three times as long.
 let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(configuration: .debug))]
 
-/// The modules that are not on the way of a record.
+/// The modules that are not on the way of a record through a broker.
 let coldModules: Set = [
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
-    "ClusterView",
-    "Activator", "CheckBack",
+    "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
+    "ControllerAssembly",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -78,6 +78,8 @@ func verb(_ name: String, _ dependencies: [Target.Dependency]) -> [Target] {
 }
 
 /// The tests of one module: `Tests/NAMETests`, run with `swift test --filter NAMETests`.
+///
+/// They may import what the module imports; `dependencies` is what they need beside that.
 func tests(
     _ name: String,
     _ dependencies: [Target.Dependency] = [],
@@ -298,9 +300,8 @@ let tools: [Target] = [
         [
             "ToolSupport", "AclVerb", "AuditVerb", "BackupVerb", "BenchVerb", "CertVerb",
             "ClusterVerb", "ConsumeVerb", "DeadLettersVerb", "DelayedVerb", "GroupVerb", "LogVerb",
-            "MetricsVerb",
-            "MirrorVerb", "ProduceVerb", "RestoreVerb", "TopVerb", "TopicVerb", "TxnVerb",
-            "UserVerb", "WhyVerb",
+            "MetricsVerb", "MirrorVerb", "ProduceVerb", "RestoreVerb", "TopVerb", "TopicVerb",
+            "TxnVerb", "UserVerb", "WhyVerb",
         ]
     ),
 ]
@@ -341,110 +342,56 @@ let verbs: [Target] = [
 let captures = shared("Captures", ["Model", "InterBrokerProtocol"])
 
 let testTargets: [Target] = [
-    tests("ToolSupport", ["KafkaClient", "Model", "Settings", arguments]),
+    tests("ToolSupport"),
     tests("Model"),
     tests(
         "Raft",
-        ["Model", "RaftModel", "AllocationCounter", "raft-benchmark"],
+        ["RaftModel", "AllocationCounter", "raft-benchmark"],
         exclude: ["PORTED.md", "scripts"]
     ),
-    tests("RecordBatch", ["Model"]),
-    tests("Metadata", ["Model"]),
+    tests("RecordBatch"),
+    tests("Metadata"),
     tests(
         "KafkaProtocol",
-        ["Model", "ClusterHarness", nioCore],
+        ["ClusterHarness"],
         exclude: ["golden.txt", "make_golden.py", "oracle.py"]
     ),
-    tests("InterBrokerProtocol", ["Model", "Captures", nioCore]),
-    tests("Systemd", [logging], exclude: ["lab"]),
-    tests("JournalHistory", ["Systemd"]),
+    tests("InterBrokerProtocol", ["Captures"]),
+    tests("Systemd", exclude: ["lab"]),
+    tests("JournalHistory"),
     tests("Wording"),
-    tests("ActivityLog", ["Disk", "Systemd", logging]),
-    tests("ClusterView", ["ActivityLog", "KafkaClient", "KafkaProtocol", "Model", "Systemd"]),
-    tests("TopVerb", ["ClusterView", "KafkaClient"]),
+    tests("ActivityLog", [logging]),
+    tests("ClusterView"),
+    tests("TopVerb"),
     tests("Disk"),
-    tests("CheckBack", ["Model", "Settings"]),
-    tests("Backup", ["Model", "Disk", "RecordBatch"]),
+    tests("CheckBack"),
+    tests("Backup"),
     tests("Compression", exclude: ["make_streams.py"]),
     tests("Patterns"),
-    tests("Telemetry", [metrics]),
-    tests("Settings", ["Model"]),
+    tests("Telemetry"),
+    tests("Settings"),
     tests("Cryptography"),
     tests("Certificates"),
-    tests("TLS", ["Certificates", nioCore, nioEmbedded]),
-    tests("Security", ["Metadata", "Model", nioCore]),
-    tests(
-        "RaftLog",
-        ["Model", "Raft", "RecordBatch", "Disk", "AllocationCounter", nioCore],
-        exclude: ["golden"]
-    ),
-    tests("Compaction", ["Model", "RecordBatch", "Compression", "RaftLog"]),
-    tests(
-        "InterBroker",
-        [
-            "Certificates", "Model", "InterBrokerProtocol", "Security", "LogCapture", "TLS",
-            nioCore, nioPosix, logging, metrics,
-        ]
-    ),
-    tests(
-        "KafkaClient",
-        [
-            "Certificates", "Model", "KafkaProtocol", "RecordBatch", "Compression", "Security",
-            "TLS", nioCore, nioPosix,
-        ]
-    ),
-    tests(
-        "Activator",
-        ["KafkaClient", "LogCapture", "RecordBatch", "Settings", "Systemd", logging]
-    ),
-    tests("Daemon", ["Systemd", "Settings", "Security", "Telemetry", logging]),
-    tests(
-        "RaftHost",
-        [
-            "Model", "Raft", "RaftLog", "RecordBatch", "Disk", "Telemetry", "LogCapture",
-            "AllocationCounter", nioCore, nioEmbedded, logging,
-        ]
-    ),
-    tests(
-        "RaftTransport",
-        [
-            "Model", "Disk", "Raft", "RaftLog", "RaftHost", "RecordBatch", "Certificates",
-            "InterBroker", "InterBrokerProtocol", "Security", "TLS", nioCore, nioPosix, logging,
-            metrics,
-        ]
-    ),
-    tests(
-        "Controller",
-        [
-            "Model", "Metadata", "Disk", "InterBroker", "InterBrokerProtocol", "Raft", "RaftLog",
-            "RecordBatch", "LogCapture", logging,
-        ]
-    ),
+    tests("TLS", ["Certificates", nioEmbedded]),
+    tests("Security"),
+    tests("RaftLog", ["AllocationCounter"], exclude: ["golden"]),
+    tests("Compaction"),
+    tests("InterBroker", ["Certificates", "LogCapture"]),
+    tests("KafkaClient", ["Certificates"]),
+    tests("Activator", ["LogCapture"]),
+    tests("Daemon"),
+    tests("RaftHost", ["RecordBatch", "LogCapture", "AllocationCounter", nioEmbedded]),
+    tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS"]),
+    tests("Controller", ["LogCapture"]),
     tests(
         "BrokerServer",
-        [
-            "Model", "Metadata", "KafkaProtocol", "RecordBatch", "Compression", "Disk", "Raft",
-            "RaftLog", "RaftHost", "InterBroker", "InterBrokerProtocol", "Systemd", "Telemetry",
-            "LogCapture", "Captures", "AllocationCounter", "Certificates", "Security", "TLS",
-            "ActivityLog",
-            nioCore, nioPosix, nioEmbedded, logging, deque,
-        ]
+        ["LogCapture", "Captures", "AllocationCounter", "Certificates", nioEmbedded]
     ),
-    tests("Console", ["Certificates", "Model", "Telemetry", "TLS", nioCore, nioPosix]),
-    tests(
-        "DaemonAssembly",
-        [
-            "Certificates", "Console", "Daemon", "InterBroker", "InterBrokerProtocol", "LogCapture",
-            "Model", "RaftLog", "Settings", "Systemd", "TLS", "Telemetry", nioCore, nioPosix,
-            logging,
-        ]
-    ),
-    tests(
-        "ConsolePage",
-        ["Console", "Cryptography", "KafkaClient", "Model", "RecordBatch", "Security", nioCore]
-    ),
-    tests("BrokerAssembly", ["BrokerServer", "Model", "Settings", nioCore]),
-    tests("ControllerAssembly", ["Console", "Controller", "Model"]),
+    tests("Console", ["Certificates"]),
+    tests("DaemonAssembly", ["Certificates", "LogCapture"]),
+    tests("ConsolePage"),
+    tests("BrokerAssembly"),
+    tests("ControllerAssembly"),
     // Log lines that are kept.
     shared("LogCapture", [logging]),
     captures,
@@ -459,7 +406,7 @@ let testTargets: [Target] = [
         ],
         exclude: ["README.md"]
     ),
-    tests("Simulation", ["RaftModel"]),
+    tests("Simulation"),
     // Not of one module: the laws of the house.
     .testTarget(name: "TidyTests", path: "Tests/TidyTests", swiftSettings: settings),
 ]

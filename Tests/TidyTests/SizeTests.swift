@@ -6,24 +6,18 @@ import Testing
     static let functionLinesMax = 70
     static let columnsMax = 100
 
-    /// Files that may pass a limit, each with its own limit and reason; the numbers may only fall.
-    static let exceptions: [String: (lines: Int, reason: String)] = [
-        "Package.swift": (560, "SwiftPM reads the list of all targets from this one file")
-    ]
-
     let repository = Repository.here
 
     @Test func `no file is longer than 500 lines`() {
         for path in repository.handwritten {
-            let limit = Self.exceptions[path]?.lines ?? Self.fileLinesMax
             let count = repository.lines(path).count
-            #expect(count <= limit + 1, "\(path) has \(count) lines")
+            #expect(count <= Self.fileLinesMax + 1, "\(path) has \(count) lines")
         }
     }
 
     @Test func `no function is longer than 70 lines`() {
         for path in repository.handwritten {
-            for function in SourceScanner(repository.lines(path)).functions {
+            for function in repository.scan(path).functions {
                 #expect(
                     function.length <= Self.functionLinesMax,
                     "\(path):\(function.line): \(function.name) has \(function.length) lines"
