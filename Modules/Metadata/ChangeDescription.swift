@@ -28,12 +28,16 @@ extension MetadataCommand {
         kind: ChangeRecord.Kind, operation: AccessOperation, resource: AccessResource, text: String
     )
 
+    private static func partitions(_ count: Int) -> String {
+        count == 1 ? "1 partition" : "\(count) partitions"
+    }
+
     private func topicChange(_ metadata: ClusterMetadata) -> Description? {
         switch self {
         case .createTopic(let creation):
             let text = """
-                Created topic \(creation.name) with \(creation.assignments.count) partitions and \
-                replication factor \(creation.assignments.first?.count ?? 0)
+                Created topic \(creation.name) with \(Self.partitions(creation.assignments.count)) \
+                and replication factor \(creation.assignments.first?.count ?? 0)
                 """
             return (.topicCreated, .create, .topic(creation.name), text)
         case .createPartitions(let creation):
@@ -46,7 +50,7 @@ extension MetadataCommand {
             return (.topicAltered, .alter, .topic(topic.name.text), text)
         case .deleteTopic(let id):
             guard let topic = metadata.topic(id) else { return nil }
-            let text = "Deleted topic \(topic.name) with \(topic.partitions.count) partitions"
+            let text = "Deleted topic \(topic.name) with \(Self.partitions(topic.partitions.count))"
             return (.topicDeleted, .delete, .topic(topic.name.text), text)
         case .setTopicConfigs(let change):
             guard let topic = metadata.topic(change.topicID) else { return nil }

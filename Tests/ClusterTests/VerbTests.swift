@@ -180,7 +180,7 @@ extension ClusterTests {
                         continue
                     }
                     #expect(audit.exit == .status(1), "\(audit.report)")
-                    let line = "Created topic topic-\(number) with 1 partition"
+                    let line = "Created topic topic-\(number) with 1 partition and"
                     #expect(audit.output.contains(line), "\(audit.report)")
                     #expect(audit.output.contains("(User:ANONYMOUS at 127.0.0.1)"))
                     #expect(audit.output.contains("MISSING"))
