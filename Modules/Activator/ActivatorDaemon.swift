@@ -19,6 +19,8 @@ public final class ActivatorDaemon: Sendable {
     private let units: SystemdUnits
     private let member =
         Mutex<(client: ClusterClient, consumer: ShareConsumer, runs: MessageRuns)?>(nil)
+    /// What runs from `join` to `leave`.
+    private let loops = Mutex<Task<Void, Never>?>(nil)
 
     private init(_ settings: ActivatorSettings) {
         self.settings = settings
@@ -147,16 +149,15 @@ public final class ActivatorDaemon: Sendable {
             logger: logger
         )
         member.withLock { $0 = (client, consumer, runs) }
-        Task { for await event in events { await runs.take(event) } }
         // Locks are renewed on the client's event loop: the watchdog is fed only while that turns.
         let ticks = progress.ticking("event loop", patience: .seconds(10))
-        Task {
-            while true {
+        let task = Task {
+            await runs.follow(events) {
                 _ = await client.silence
                 ticks.advance()
-                try await Task.sleep(for: .seconds(1))
             }
         }
+        loops.withLock { $0 = task }
     }
 
     /// Stops the units that still run, releases their messages, and leaves the group.
@@ -164,6 +165,10 @@ public final class ActivatorDaemon: Sendable {
         guard let (client, consumer, runs) = member.withLock({ $0 }) else { return }
         await runs.stopAll()
         await consumer.close()
+        // Only now: the steps above wait for the consumer's events.
+        let task = loops.withLock { $0.take() }
+        task?.cancel()
+        await task?.value
         await client.close()
     }
 }

@@ -216,3 +216,16 @@ actor MessageRuns {
         }
     }
 }
+
+extension MessageRuns {
+    /// Takes a consumer's events and calls `tick` once a second, until the task is cancelled.
+    nonisolated func follow(
+        _ events: AsyncStream<ShareEvent>,
+        tick: @escaping @Sendable () async -> Void
+    ) async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { for await event in events { await self.take(event) } }
+            repeat { await tick() } while (try? await Task.sleep(for: .seconds(1))) != nil
+        }
+    }
+}

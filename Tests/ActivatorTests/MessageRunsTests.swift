@@ -47,6 +47,19 @@ import Testing
         }
     }
 
+    @Test func `events and ticks are followed until their task is cancelled`() async throws {
+        let runs = try start()
+        let (events, input) = AsyncStream.makeStream(of: ShareEvent.self)
+        let (ticks, tick) = AsyncStream.makeStream(of: Void.self)
+        let task = Task { await runs.follow(events) { tick.yield() } }
+        input.yield(.records([message(1)]))
+        try await world.wait { $0.running.count == 1 }
+        for await _ in ticks { break }
+        task.cancel()
+        await task.value
+        try await world.end(1, "success", .exited(0))
+    }
+
     @Test func `a place is free again when the broker has heard of its message`() async throws {
         let runs = try start()
         await runs.take(.records([message(1, value: [7, 8]), message(2), message(3)]))
