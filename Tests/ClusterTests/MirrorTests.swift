@@ -178,6 +178,49 @@ extension ClusterTests {
             }
         }
 
+        @Test func `backup and mirror name the waiting messages and share groups that they lack`()
+            async throws
+        {
+            try await TestCluster.run("lacks-from", Self.oneBroker) { old in
+                try await TestCluster.run("lacks-to", Self.oneBroker) { new in
+                    try await Self.copyQueue(from: old, to: new)
+                }
+            }
+        }
+
+        private static func copyQueue(from old: TestCluster, to new: TestCluster) async throws {
+            try await run("topic", ["create", "plain"], old)
+            try await run(
+                "topic",
+                ["create", "jobs", "--config", "martlet.delay.enable=true"],
+                old
+            )
+            try await run(
+                "produce",
+                ["jobs", "--header", "martlet-delay=1h"],
+                old,
+                input: "a\nb\n"
+            )
+            let reset = ["reset", "workers", "jobs", "--to", "latest", "--share", "--yes"]
+            try await run("group", reset, old)
+            for topic in ["jobs", "plain"] {
+                let copies = [
+                    ("backup", ["--to", "\(old.directory)/files", "--bootstrap", old.bootstrap]),
+                    ("mirror", ["--exit", "--from", old.bootstrap, "--bootstrap", new.bootstrap]),
+                ]
+                for (verb, options) in copies {
+                    let tool = try Places.product("martlet-\(verb)")
+                    let result = try await runCommand(tool, [topic] + options, in: old.directory)
+                    let said = ["2 waiting messages of 'jobs'", #"group "workers" is in 'jobs'"#]
+                        .count { result.errors.contains($0) }
+                    #expect(
+                        result.isSuccess && said == (topic == "jobs" ? 2 : 0),
+                        "\(result.report)"
+                    )
+                }
+            }
+        }
+
         @Test func `a restore obeys no header from before delays were allowed`() async throws {
             try await TestCluster.run("backup-delays", Self.oneBroker) { cluster in
                 let (folder, setting) = ("\(cluster.directory)/files", "martlet.delay.enable=true")

@@ -14,7 +14,9 @@ struct BackUp: ToolCommand {
         usage: "martlet backup <topic> ... --to <folder> [<option> ...]",
         discussion: """
             Everything is copied that is there when the backup begins; the topics stay in use. \
-            Records of transactions that were aborted are left out.
+            Records of transactions that were aborted are left out. So are messages that still \
+            wait (delayed ones, retries, half messages) and how far share groups are: the backup \
+            names the topics and groups that this concerns.
 
             Run it again with the same folder to add what has come since. An interrupted run is \
             continued in the same way: complete files stay. Until a run has \
@@ -49,6 +51,7 @@ struct BackUp: ToolCommand {
             try await cluster.withClient("martlet-backup") { client in
                 let run = try BackupRun(client, folder)
                 try await run.prepare(topics)
+                await run.tellOfNotCopied()
                 try await run.copyRecords()
                 try await run.copyCommits()
                 run.showResult()

@@ -254,6 +254,17 @@ final class BackupRun: Sendable {
         state.withLock { $0.manifest = manifest }
     }
 
+    /// Says what the topics of this run have that no backup holds.
+    func tellOfNotCopied() async {
+        let (manifest, topics) = state.withLock { ($0.manifest, $0.topics) }
+        let partitions = manifest.topics.filter { topics.contains($0.name) }.flatMap { topic in
+            topic.partitions.map { PartitionName(topic.name, $0.id) }
+        }
+        for line in await client.notCopied(of: partitions) {
+            Terminal.say("martlet backup: \(line)")
+        }
+    }
+
     /// Says what there is now.
     func showResult() {
         let (manifest, bytes) = state.withLock { ($0.manifest, $0.bytes) }

@@ -24,7 +24,10 @@ struct Mirror: ToolCommand {
             What is new there follows within half a minute: topics, partitions, settings. \
             Records keep their partition, key, value, headers and time. Topics whose names begin \
             with two underscores belong to their cluster and are never copied, and neither are \
-            records of transactions that were aborted.
+            records of transactions that were aborted. A message that waits (a delayed one, a \
+            retry, a half message) is copied only when it is due, and how far share groups are is \
+            not copied: the mirror names the topics and groups that this concerns when it begins, \
+            and with --exit when it ends.
 
             Records have the same offsets here if the topic is new here and there are no gaps \
             there: nothing was deleted, compacted or written by transactions. Otherwise the \

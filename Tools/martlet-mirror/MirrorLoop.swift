@@ -73,6 +73,7 @@ struct MirrorLoop {
                 advice: "martlet topic list --bootstrap HOST:PORT shows what the other cluster has."
             )
         }
+        let told = await tellOfNotCopied(found)
         while true {
             do {
                 if try await copy(&found) { break }
@@ -86,6 +87,7 @@ struct MirrorLoop {
                 found = try await lookAgain()
             }
         }
+        _ = await tellOfNotCopied(found, except: told)
         Terminal.say(
             "martlet mirror: copied \(Words.count(copiedRecords, "record")) of "
                 + Words.count(found.partitions.count, "partition")
@@ -96,6 +98,16 @@ struct MirrorLoop {
                 "not copied: \(topics.givenUp.sorted().joined(separator: ", "))"
             )
         }
+    }
+
+    /// Says what the topics have that no mirror copies, and returns these lines.
+    private func tellOfNotCopied(
+        _ found: MirroredTopics.Found,
+        except told: [String] = []
+    ) async -> [String] {
+        let lines = await source.notCopied(of: found.partitions)
+        for line in lines where !told.contains(line) { Terminal.say("martlet mirror: \(line)") }
+        return lines
     }
 
     private mutating func handle(_ failure: CopySession.Failure) {
