@@ -141,6 +141,14 @@ extension ClusterClient {
                 transactionalID: $0.transactionalId.isEmpty ? nil : $0.transactionalId
             )
         }
+        condition.waitingDeadLetters = response.waitingDeadLetters.map {
+            WaitingDeadLetters(
+                topic: $0.topic,
+                deadLetterTopic: $0.deadLetterTopic.isEmpty ? nil : $0.deadLetterTopic,
+                // So that no sum of such numbers can overflow.
+                count: Int(UInt32(clamping: $0.letterCount))
+            )
+        }
         condition.isPartial = response.isPartial
         condition.brokersWithoutListener = response.brokersWithoutListener
         return condition

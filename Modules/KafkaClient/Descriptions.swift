@@ -27,6 +27,8 @@ public struct BrokerCondition: Equatable, Sendable {
     public var missingDirectories: [String] = []
     /// The transactions that nobody ends, in partitions that it leads; of many the first ones.
     public var hangingTransactions: [HangingTransaction] = []
+    /// The dead letters that have no topic to go to, in partitions that it leads.
+    public var waitingDeadLetters: [WaitingDeadLetters] = []
     /// Whether it hides how it is, or some topics, because the client has no right to see them.
     public var isPartial = false
     /// The brokers that are online, and that it leaves out since they lack the client's listener.
@@ -41,6 +43,21 @@ public struct BrokerCondition: Equatable, Sendable {
 
     /// Whether it refuses clients' records for all partitions that it leads.
     public var isFull: Bool { diskState >= 2 && crowdedDirectories.isEmpty }
+}
+
+/// Dead letters of one topic that have no topic to go to.
+public struct WaitingDeadLetters: Equatable, Sendable {
+    /// The topic in which they wait.
+    public var topic: String
+    /// Its dead letter topic, which does not exist; nil if it names none.
+    public var deadLetterTopic: String?
+    /// How many wait.
+    public var count: Int
+
+    /// Describes letters that wait.
+    public init(topic: String, deadLetterTopic: String?, count: Int) {
+        (self.topic, self.deadLetterTopic, self.count) = (topic, deadLetterTopic, count)
+    }
 }
 
 /// A transaction that nobody ends, so that readers of committed records wait.

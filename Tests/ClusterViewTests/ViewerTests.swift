@@ -153,6 +153,36 @@ import Testing
         #expect(overview.brokers.map(\.replicasBehind) == [0, 1])
     }
 
+    @Test func `dead letters that have no topic to go to are a finding, with what to do`() {
+        let brokers = [Int32(1), 2].map { id in
+            var broker = BrokerDescription(id: id, address: Address(host: "h", port: 1))
+            broker.condition = BrokerCondition()
+            broker.condition?.waitingDeadLetters = [
+                id == 1 ? WaitingDeadLetters(topic: "mail", deadLetterTopic: nil, count: 1) : nil,
+                WaitingDeadLetters(topic: "jobs", deadLetterTopic: "dead", count: 2),
+            ].compactMap { $0 }
+            return broker
+        }
+        let report = ClusterReport(
+            cluster: ClusterDescription(controllerID: 1, brokers: brokers, topics: []),
+            moves: [],
+            controllers: .failure(.closed),
+            copiesMin: [:],
+            leavingBrokers: [],
+            addresses: [:]
+        )
+        #expect(report.verdict.contains("2 brokers need attention"))
+        let findings = Array(Finding.all(report).suffix(2))
+        #expect(
+            findings.map(\.what) == [
+                "4 dead letters wait in jobs: its dead letter topic dead does not exist.",
+                "1 dead letter waits in mail, which has no dead letter topic.",
+            ]
+        )
+        #expect(findings[0].advice.hasPrefix("martlet topic create dead"))
+        #expect(findings[1].advice.hasSuffix("alter mail --config martlet.dead.letter.topic=NAME"))
+    }
+
     @Test func `groups may be missing while a coordinator does not answer`() {
         func survey(_ leaders: [String: Int32]) -> Survey {
             let topics = leaders.map { name, leader in

@@ -195,7 +195,7 @@ private struct GoldenCheck {
         "DeleteTopicsRequest.force", "DescribeClusterResponse.diskState",
         "DescribeClusterResponse.damagedCopies", "DescribeClusterResponse.releasedBrokers",
         "DescribeClusterResponse.crowdedDirectories", "DescribeClusterResponse.missingDirectories",
-        "DescribeClusterResponse.hangingTransactions",
+        "DescribeClusterResponse.hangingTransactions", "DescribeClusterResponse.waitingDeadLetters",
         "DescribeClusterResponse.isPartial", "DescribeClusterRequest.includeCertificates",
         "DescribeClusterResponse.brokersWithoutListener", "DescribeClusterResponse.daemons",
         "DescribeChangesResponse.dropped",

@@ -79,7 +79,7 @@ enum DescribeClusterHandler {
         response.missingDirectories = broker.health.missingDirectories
         response.releasedBrokers = broker.metadata.releasedBrokers.map(\.rawValue)
         let hanging = broker.shard.shared.limits.topicMetrics.hangingTransactions
-        response.hangingTransactions = hanging.prefix(hangingMax).map { found in
+        response.hangingTransactions = hanging.prefix(namedMax).map { found in
             var one = DescribeClusterResponse.HangingTransaction()
             one.topic = found.topic
             one.partition = found.partition
@@ -88,6 +88,24 @@ enum DescribeClusterHandler {
             if let id = found.transactionalID, request.access.sees(.transactionalID(id)) {
                 one.transactionalId = id
             }
+            return one
+        }
+        response.waitingDeadLetters = waitingDeadLetters(broker, request.access)
+    }
+
+    private static func waitingDeadLetters(
+        _ broker: Broker,
+        _ access: ClientAccess
+    ) -> [DescribeClusterResponse.WaitingDeadLetters] {
+        // The notes are up to ten seconds old: a topic that was created since then ends the wait.
+        let waiting = broker.shard.shared.limits.topicMetrics.waitingDeadLetters.filter {
+            access.operations(on: .topic($0.key.topic)).contains(.describeConfigs)
+                && broker.metadata.topic(named: $0.key.deadLetterTopic)?.name.isInternal != false
+        }
+        return waiting.sorted { $0.key.topic < $1.key.topic }.prefix(namedMax).map { route, count in
+            var one = DescribeClusterResponse.WaitingDeadLetters()
+            (one.topic, one.deadLetterTopic) = (route.topic, route.deadLetterTopic)
+            one.letterCount = count
             return one
         }
     }
@@ -112,8 +130,8 @@ enum DescribeClusterHandler {
         return daemon
     }
 
-    /// How many transactions that nobody ends an answer names.
-    private static let hangingMax = 100
+    /// How many transactions that nobody ends an answer names, and how many topics with dead letters.
+    private static let namedMax = 100
 
     /// Whether the client may see every topic and its settings, which the cluster's health depends
     /// on.

@@ -19,6 +19,8 @@ final class TopicMetrics: Sendable {
         var committed: [(group: String, topic: String, partition: Int32, offset: Int64)] = []
         /// The transactions that nobody ends.
         var hanging: [HangingTransaction] = []
+        /// How many dead letters have no topic to go to.
+        var waitingLetters: [DeadLetterRoute: Int64] = [:]
     }
 
     /// The longest name of a group that is shown: clients choose them, and each may have 32 KiB.
@@ -35,6 +37,11 @@ final class TopicMetrics: Sendable {
 
     /// The transactions that nobody ends, in partitions that any shard leads.
     var hangingTransactions: [HangingTransaction] { all.flatMap(\.hanging) }
+
+    /// How many dead letters have no topic to go to, in partitions that any shard leads.
+    var waitingDeadLetters: [DeadLetterRoute: Int64] {
+        all.reduce(into: [:]) { $0.merge($1.waitingLetters, uniquingKeysWith: +) }
+    }
 
     /// Shows the notes of all shards in a registry.
     func register(in registry: MetricsRegistry) {
@@ -87,6 +94,7 @@ extension Shard {
             )
         }
         notes.hanging = hangingTransactions()
+        notes.waitingLetters = waitingDeadLetters()
         notes.committed = coordinator.committedOffsets(max: MetricsRegistry.seriesMax + 1)
         shared.limits.topicMetrics.take(notes, of: others.number)
     }

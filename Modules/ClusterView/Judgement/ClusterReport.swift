@@ -144,6 +144,10 @@ public struct ClusterReport: Sendable {
             if let count = broker.condition?.hangingTransactions.count, count > 0 {
                 remarks.append("nobody ends \(Words.count(count, "open transaction"))")
             }
+            let letters = broker.condition?.waitingDeadLetters.reduce(0) { $0 + $1.count } ?? 0
+            if letters > 0 {
+                remarks.append("no topic takes \(Words.count(letters, "dead letter"))")
+            }
             return remarks.isEmpty ? nil : (broker.id, remarks)
         }
     }

@@ -22,7 +22,30 @@ public struct Finding: Encodable, Equatable, Sendable {
     /// All that is wrong, the worst first.
     public static func all(_ report: ClusterReport) -> [Finding] {
         controllers(report) + brokersAway(report) + leaderless(report) + disks(report)
-            + behind(report) + transactions(report) + topics(report) + thin(report)
+            + behind(report) + transactions(report) + deadLetters(report) + topics(report)
+            + thin(report)
+    }
+
+    private static func deadLetters(_ report: ClusterReport) -> [Finding] {
+        let all = report.cluster.brokers.flatMap { $0.condition?.waitingDeadLetters ?? [] }
+        return Dictionary(grouping: all, by: \.topic).sorted { $0.key < $1.key }.map {
+            topic,
+            parts in
+            let count = parts.reduce(0) { $0 + $1.count }
+            let what = "\(Words.count(count, "dead letter")) \(count == 1 ? "waits" : "wait")"
+            let key = TopicConfig.martletDeadLetterTopic.name
+            let alter = "martlet topic alter \(topic) --config \(key)=NAME"
+            guard let target = parts[0].deadLetterTopic else {
+                return Finding(
+                    what: "\(what) in \(topic), which has no dead letter topic.",
+                    advice: "Create one, and name it: \(alter)"
+                )
+            }
+            return Finding(
+                what: "\(what) in \(topic): its dead letter topic \(target) does not exist.",
+                advice: "martlet topic create \(target); or name another one: \(alter)"
+            )
+        }
     }
 
     private static func transactions(_ report: ClusterReport) -> [Finding] {

@@ -105,6 +105,8 @@ public struct DescribeClusterResponse: KafkaMessage {
     public var brokersWithoutListener: [Int32] = []
     /// `daemons`, in all versions.
     public var daemons: [DescribedDaemon] = []
+    /// `waitingDeadLetters`, in all versions.
+    public var waitingDeadLetters: [WaitingDeadLetters] = []
 
     /// All fields at their defaults.
     public init() {}
@@ -154,6 +156,9 @@ public struct DescribeClusterResponse: KafkaMessage {
                 case 10011:
                     daemons = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try DescribedDaemon(reading: &inner, version: version) }
                     try field.reader.expectEnd()
+                case 10012:
+                    waitingDeadLetters = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try WaitingDeadLetters(reading: &inner, version: version) }
+                    try field.reader.expectEnd()
                 default: break
                 }
             }
@@ -175,7 +180,7 @@ public struct DescribeClusterResponse: KafkaMessage {
         writer.writeInteger(clusterAuthorizedOperations)
         if flexible {
             // A tag whose value is the default is not written: old clients mis-skip tags.
-            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1)
+            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1)
             writer.writeUnsignedVarint(count)
             if diskState != 0 {
                 writer.writeTaggedField(10000) {
@@ -229,6 +234,12 @@ public struct DescribeClusterResponse: KafkaMessage {
                 writer.writeTaggedField(10011) {
                     (body: inout KafkaWriter) in
                     body.writeArray(daemons, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
+                }
+            }
+            if waitingDeadLetters != [] {
+                writer.writeTaggedField(10012) {
+                    (body: inout KafkaWriter) in
+                    body.writeArray(waitingDeadLetters, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
                 }
             }
         }
@@ -387,6 +398,37 @@ public struct DescribeClusterResponse: KafkaMessage {
                 writer.writeInteger(notAfter)
                 if flexible { writer.writeUnsignedVarint(0) }
             }
+        }
+    }
+
+    /// One of `waitingDeadLetters`.
+    public struct WaitingDeadLetters: Equatable, Sendable {
+        /// `topic`, in all versions.
+        public var topic: String = ""
+        /// `deadLetterTopic`, in all versions.
+        public var deadLetterTopic: String = ""
+        /// `letterCount`, in all versions.
+        public var letterCount: Int64 = 0
+
+        /// All fields at their defaults.
+        public init() {}
+
+        /// Reads the fields of a version; the version must be in range.
+        public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+            let flexible = true
+            topic = try reader.readString(flexible: flexible)
+            deadLetterTopic = try reader.readString(flexible: flexible)
+            letterCount = try reader.readInteger(as: Int64.self)
+            if flexible { try reader.skipTaggedFields() }
+        }
+
+        /// Writes the fields of a version; the version must be in range.
+        public func write(to writer: inout KafkaWriter, version: Int16) {
+            let flexible = true
+            writer.writeString(topic, flexible: flexible)
+            writer.writeString(deadLetterTopic, flexible: flexible)
+            writer.writeInteger(letterCount)
+            if flexible { writer.writeUnsignedVarint(0) }
         }
     }
 }

@@ -58,6 +58,37 @@ extension ShareServingTests {
     }
 
     @Test(arguments: [1, 3])
+    func `a broker tells of dead letters that have no topic to go to`(shards: Int) async throws {
+        let delays = ["martlet.delay.enable": "true", "martlet.retry.max": "0"]
+        let (broker, client) = try await start(shards: shards, partitions: 2, topic: delays)
+        func wait(for wanted: [String]) async throws {
+            try await eventually {
+                _ = try await broker.reference.all { $0.shard.noteTopics() }
+                let request = DescribeClusterRequest()
+                typealias Response = DescribeClusterResponse
+                return try await client.call(.describeCluster, 1, request, Response.self)
+                    .waitingDeadLetters.map {
+                        "\($0.topic)>\($0.deadLetterTopic):\($0.letterCount)"
+                    }
+                    == wanted
+            }
+        }
+        try await produce(client, testBatch(["a", "b"]))
+        try await wait(for: [])
+        let failed = try SampleRecord.batch([SampleRecord("c", ["martlet-retry": "fault"])])
+        try await produce(client, failed, to: 1)
+        try await wait(for: ["t>:1"])
+        try await configure(broker, delays.merging(["martlet.dead.letter.topic": "dead"]) { $1 })
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch().count == 2)
+        #expect(try await member.say(.init(0...1, .reject)) == KafkaError.none)
+        try await wait(for: ["t>dead:3"])
+        try await broker.createTopic("dead")
+        try await wait(for: [])
+        try await broker.stop()
+    }
+
+    @Test(arguments: [1, 3])
     func `the history has what a group reads, and its lag`(shards: Int) async throws {
         let (broker, client) = try await start(shards: shards, partitions: 3)
         for number: Int32 in 0..<3 {
