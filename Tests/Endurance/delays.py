@@ -37,6 +37,23 @@ def write(cluster, messages, due):
         raise Failure(f"not all messages were acknowledged: {errors[:1]}")
 
 
+def plain(cluster, count=300):
+    """Writes plain records one by one; returns the median time until the acknowledgement, in ms."""
+    producer = Producer({**cluster.client, "acks": "all", "linger.ms": 0}, logger=QUIET)
+    times = []
+    for number in range(count):
+        errors, begin = [], time.monotonic()
+        producer.produce(
+            "later", b"plain", None, number % PARTITIONS, on_delivery=lambda error, _: errors.append(error)
+        )
+        while not errors:
+            producer.poll(1)
+        if errors[0]:
+            raise Failure(f"a plain record was not acknowledged: {errors[0]}")
+        times.append(time.monotonic() - begin)
+    return 1000 * sorted(times)[count // 2]
+
+
 def read(cluster, messages, due, end):
     """Reads until a time; returns how late each message was, and how often each has come."""
     consumer = Consumer(
@@ -49,7 +66,7 @@ def read(cluster, messages, due, end):
     # What is missing gets some more time, and what comes twice is seen in it.
     while now() < end + (2_000 if len(errors) >= messages else 30_000):
         message = consumer.poll(0.1)
-        if message and not message.error():
+        if message and not message.error() and message.value() != b"plain":
             number = int(message.value())
             errors.append(now() - due(number))
             counts[number] = min(counts[number] + 1, 2)
@@ -70,6 +87,7 @@ def delays(binaries, home, promise, messages, wait, seconds):
     with Cluster(binaries, home) as cluster:
         cluster.start()
         cluster.create("later", PARTITIONS, martlet_delay_enable="true")
+        alone = plain(cluster)
         before = max(cluster.memory(name)[1] for name in BROKERS)
         begin = now()
         first = int(begin + wait * 1000)
@@ -79,14 +97,20 @@ def delays(binaries, home, promise, messages, wait, seconds):
 
         write(cluster, messages, due)
         took = (now() - begin) / 1000
-        if now() > first - 2_000:
-            raise Failure(f"the writing took {took:.0f} s: the first messages are due already")
 
         def held():
             return sum(cluster.metric(name, "delayed_messages") for name in BROKERS)
 
-        until("all messages wait", lambda: held() == messages, 5)
+        until("all messages wait", lambda: held() == messages or now() > first, 5)
         waiting = max(cluster.memory(name)[1] for name in BROKERS)
+        beside = plain(cluster)
+        if now() > first - 1_000:
+            raise Failure(f"the writing took {took:.0f} s: the first messages are due already")
+        promise(
+            "plain records of the same partitions take at most half as long again, and 1 ms",
+            f"the median is {beside:.2f} ms while all wait, and was {alone:.2f} ms before",
+            beside <= 1.5 * alone + 1,
+        )
 
         def strike():
             victim = max(BROKERS, key=lambda name: cluster.metric(name, "delayed_messages"))
