@@ -31,7 +31,7 @@ public struct GroupConfig: Equatable, Sendable {
         "consumer.heartbeat.interval.ms",
         "5000",
         .integer(100...600_000),
-        "How often members with group.protocol=consumer send a heartbeat."
+        "How often members with group.protocol=consumer send a heartbeat. Unset, it can be less."
     )
     static let consumerSessionTimeoutMs = GroupConfig(
         "consumer.session.timeout.ms",
@@ -55,7 +55,7 @@ public struct GroupConfig: Equatable, Sendable {
         "share.heartbeat.interval.ms",
         "5000",
         .integer(100...600_000),
-        "How often members of a share group send a heartbeat."
+        "How often members of a share group send a heartbeat. Unset, it can be less."
     )
     static let shareIsolationLevel = GroupConfig(
         "share.isolation.level",

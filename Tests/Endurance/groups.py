@@ -6,10 +6,10 @@ import random
 import threading
 import time
 
-from confluent_kafka import Consumer, Producer
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
-from cluster import IMPATIENT, QUIET, Cluster, until
+from cluster import BOOTSTRAP, IMPATIENT, QUIET, Cluster, until
 from retention import java_hash
 
 GROUP = TOPIC = "readers"
@@ -18,7 +18,7 @@ GROUP = TOPIC = "readers"
 class Readers:
     """The members of one group; a thread polls them in turn and notes who reads what."""
 
-    def __init__(self, partitions, **settings):
+    def __init__(self, partitions, settings):
         self.partitions, self.settings = partitions, settings
         self.members, self.owners, self.numbers = {}, {}, itertools.count()
         self.faults, self.values = [], collections.Counter()
@@ -76,7 +76,7 @@ class Readers:
             revoked(member, places)
 
         settings = {"group.id": GROUP, "group.protocol": "consumer", "auto.offset.reset": "earliest"}
-        member = Consumer({**IMPATIENT, **settings, **self.settings}, logger=QUIET)
+        member = Consumer({**settings, **self.settings}, logger=QUIET)
         member.subscribe([TOPIC], on_assign=assigned, on_revoke=revoked, on_lost=lost)
         with self.lock:
             self.members[number] = member
@@ -112,17 +112,6 @@ class Readers:
         return list(self.pauses), len(needless)
 
 
-def set_heartbeat_interval(milliseconds):
-    entry = ConfigEntry(
-        "consumer.heartbeat.interval.ms",
-        str(milliseconds),
-        incremental_operation=AlterConfigOpType.SET,
-    )
-    resource = ConfigResource(ConfigResource.Type.GROUP, GROUP, incremental_configs=[entry])
-    admin = AdminClient(IMPATIENT, logger=QUIET)
-    admin.incremental_alter_configs([resource])[resource].result(60)
-
-
 def rebalance(binaries, home, promise, members, partitions, changes):
     """A group of so many MEMBERS reads so many PARTITIONS; so many CHANGES join it, and leave."""
     with Cluster(binaries, home, offsets_topic_partitions=3) as cluster:
@@ -132,23 +121,20 @@ def rebalance(binaries, home, promise, members, partitions, changes):
         for partition in range(partitions):
             producer.produce(TOPIC, b"%d" % partition, partition=partition)
         producer.flush(120)
-        # Nothing is committed, so each new reader of a partition gets its one record: a pause lasts
-        # from when the partition is given up until then.
-        with Readers(partitions, **{"enable.auto.commit": False, "fetch.wait.max.ms": 200}) as group:
+        # Half of the partitions have a committed offset; for the others a new reader asks the leader.
+        committer = Consumer({**IMPATIENT, "group.id": GROUP}, logger=QUIET)
+        offsets = [TopicPartition(TOPIC, partition, 0) for partition in range(0, partitions, 2)]
+        committer.commit(offsets=offsets, asynchronous=False)
+        committer.close()
+        # Nothing more is committed, so each new reader of a partition gets its one record: a pause
+        # lasts from when the partition is given up until then. All times are the defaults.
+        with Readers(partitions, {"bootstrap.servers": BOOTSTRAP, "enable.auto.commit": False}) as group:
             for _ in range(members - changes):
                 group.join()
             group.settle()
             until("all is read", lambda: len(group.values) == partitions and not group.resting)
             joins = [group.change(group.join) for _ in range(changes)]
-            # Nobody can know beforehand that a member leaves: the others hear of it with their next
-            # heartbeat. They all know the new interval when the old one has passed.
-            set_heartbeat_interval(200)
-            time.sleep(6)
-            leaves = []
-            for _ in range(changes):
-                leaves.append(group.change(group.leave))
-                # The coordinator leaves half a second between two changes of a group.
-                time.sleep(0.5)
+            leaves = [group.change(group.leave) for _ in range(changes)]
             faults = list(group.faults)
         needless = sum(count for _, count in joins + leaves)
         promise(
@@ -157,7 +143,7 @@ def rebalance(binaries, home, promise, members, partitions, changes):
             f" {partitions} partitions",
             not needless,
         )
-        for when, outcomes in (("joins", joins), ("leaves, with heartbeats every 200 ms", leaves)):
+        for when, outcomes in (("joins", joins), ("leaves", leaves)):
             pauses = [pause for some, _ in outcomes for pause in some]
             promise(
                 f"a partition that moves pauses for less than 1 s when a member {when}",
@@ -173,7 +159,6 @@ def coordinators(binaries, home, promise, kills):
     with Cluster(binaries, home, offsets_topic_partitions=offsets_partitions) as cluster:
         cluster.start()
         cluster.create(TOPIC, partitions)
-        set_heartbeat_interval(200)
         producer = Producer({**IMPATIENT, "enable.idempotence": True}, logger=QUIET)
         numbers, times = itertools.count(), []
 
@@ -188,7 +173,7 @@ def coordinators(binaries, home, promise, kills):
             producer.poll(0)
 
         settings = {"auto.commit.interval.ms": 200, "fetch.wait.max.ms": 100}
-        with Readers(partitions, **settings) as group:
+        with Readers(partitions, {**IMPATIENT, **settings}) as group:
             for _ in range(4):
                 group.join()
             group.settle()

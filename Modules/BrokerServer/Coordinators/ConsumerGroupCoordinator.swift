@@ -34,6 +34,8 @@ final class ConsumerGroupCoordinator {
             Void = { $2(nil) }
     /// How many requests are changing the offsets of each share group: nobody may join meanwhile.
     var shareOffsetChanges: [String: Int] = [:]
+    /// The time between heartbeats that this event loop can afford for all of its members.
+    private(set) var quickInterval = GroupTiming.quickInterval(forMembers: 0)
 
     private let eventLoop: any EventLoop
     private let settings: ConsumerGroupSettings
@@ -104,6 +106,8 @@ final class ConsumerGroupCoordinator {
     func tick() {
         for partition in partitions.values { partition.tick() }
         metrics.show(partitions.values.flatMap(\.states))
+        let members = partitions.values.reduce(0) { $0 + $1.membersNotAlone }
+        quickInterval = GroupTiming.quickInterval(forMembers: members)
         let now = surroundings.clock().uptime
         guard now >= nextOffsetsCheck else { return }
         nextOffsetsCheck = now + settings.offsetsCheckInterval
@@ -146,7 +150,7 @@ final class ConsumerGroupCoordinator {
         }
         let number = PartitionID(coordinatorPartition(for: group, of: count))
         guard let partition = partitions[number] else { return .failure(.notCoordinator) }
-        return .success(partition)
+        return partition.admits(group) ? .success(partition) : .failure(.invalidGroupID)
     }
 
     /// The same for groups that have members: only offsets may be kept without a group's name.
@@ -195,7 +199,8 @@ extension ModernGroupSurroundings {
         self.init(
             topics: { [unowned shard] in shard.shared.metadata },
             timing: { [unowned shard] in
-                GroupTiming(shard.shared.metadata.groupSettings(of: $0), $1)
+                let configs = shard.shared.metadata.configs(ofGroup: $0)
+                return GroupTiming(configs, $1, quickInterval: shard.coordinator.quickInterval)
             },
             assigning: shard.background,
             // A thread of its own: a costly pattern must not hold up long requests.

@@ -44,11 +44,15 @@ public struct ConsumerGroupSettings: Sendable {
     /// Bytes of identities and subscriptions of a group that the coordinator assigns; 4 MB.
     var modernGroupBytesMax = 4_000_000
     /// The shortest time between two changes of the targets of such a group; 500 ms.
+    ///
+    /// When a member leaves it is `shortHeartbeatInterval` at most.
     var assignmentInterval: TimeAmount = .milliseconds(500)
     /// Partitions and subscriptions that are assigned on the event loop; more on a thread.
     var assignmentSizeMax = 500
     /// The time between heartbeats of a member whose partitions are about to change; 100 ms.
     var shortHeartbeatInterval: TimeAmount = .milliseconds(100)
+    /// How long a new member's free partitions wait for those that others still hold; 400 ms.
+    var gatheringTime: TimeAmount = .milliseconds(400)
     /// Different patterns that the members of one group may subscribe with; 100.
     var patternsMax = 100
     /// Processor time for comparing one pattern with all topics; 2 s.

@@ -142,3 +142,18 @@ final class HalfChecks {
         queues[1].append(one)
     }
 }
+
+extension Broker {
+    /// Why a topic may not name this check-back; nil if it may.
+    ///
+    /// Each broker has a list of its own, and all are meant to be the same.
+    func refusal(ofCheck name: String?) -> String? {
+        let checks = options.delays.checks
+        guard let name, !name.isEmpty, checks[name] == nil else { return nil }
+        let known = checks.isEmpty ? "none" : checks.keys.sorted().joined(separator: ", ")
+        return """
+            \(TopicConfig.martletHalfCheck.name) must name one of the check_backs in the settings \
+            file, not \(name.prefix(100)). Broker \(options.brokerID) has \(known).
+            """
+    }
+}

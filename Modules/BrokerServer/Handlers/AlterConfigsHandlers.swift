@@ -94,6 +94,13 @@ enum AlterConfigsHandlers {
                 if let refusal = request.refusal(ofDeadLetterTopic: target, for: change.name) {
                     throw ConfigRefusal(refusal.error, refusal.message)
                 }
+                if change.resourceType == 2,
+                    let text = broker.refusal(
+                        ofCheck: change.set[TopicConfig.martletHalfCheck.name]
+                    )
+                {
+                    throw ConfigRefusal(.invalidConfig, text)
+                }
                 changes.append((place, change))
             } catch {
                 results[place].errorCode = error.code.rawValue
@@ -170,6 +177,9 @@ private struct Alteration {
                 .invalidRequest,
                 "Only topics, groups and brokers can be configured."
             )
+        }
+        guard !isGroup || GroupName.isNormal(name) else {
+            throw ConfigRefusal(.invalidGroupID, GroupName.refusal)
         }
         guard Set(steps.map(\.key)).count == steps.count else {
             throw ConfigRefusal(.invalidRequest, "Each key may be named only once.")

@@ -130,7 +130,7 @@ enum DescribeClusterHandler {
         return daemon
     }
 
-    /// How many transactions that nobody ends an answer names, and how many topics with dead letters.
+    /// How many hanging transactions an answer names, and how many topics with dead letters.
     private static let namedMax = 100
 
     /// Whether the client may see every topic and its settings, which the cluster's health depends

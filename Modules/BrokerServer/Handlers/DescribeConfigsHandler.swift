@@ -70,6 +70,11 @@ enum DescribeConfigsHandler {
             result.errorMessage = "a group needs a name"
             return []
         }
+        guard GroupName.isNormal(resource.resourceName) else {
+            result.errorCode = KafkaError.invalidGroupID.rawValue
+            result.errorMessage = GroupName.refusal
+            return []
+        }
         let own = broker.metadata.cluster.configs(ofGroup: resource.resourceName)
         return GroupConfig.all.map { DescribedSetting($0, set: own[$0.name]) }
     }

@@ -221,7 +221,11 @@ struct FetchLimits: Sendable {
         listener = request.connection.listener.name
         bytesMin = Int(max(0, body.minBytes))
         bytesMax = Int(max(0, body.maxBytes))
-        deadline = .now() + .milliseconds(Int64(max(0, body.maxWaitMs)))
+        let (now, wait) = (
+            NIODeadline.now(), TimeAmount.milliseconds(Int64(max(0, body.maxWaitMs)))
+        )
+        let isShort = now < request.connection.shortWaitsEnd
+        deadline = now + (isShort ? min(wait, KafkaConnection.shortWait) : wait)
     }
 }
 
@@ -231,6 +235,21 @@ protocol WaitingFetch: AnyObject {
     func hurry()
     /// Ends it: its client is gone.
     func giveUp()
+}
+
+extension KafkaConnection {
+    /// How long a fetch waits while its client is about to read further partitions.
+    fileprivate static let shortWait = TimeAmount.milliseconds(25)
+
+    /// Keeps fetches from holding up a consumer that asks where to begin in a new partition.
+    ///
+    /// The answer would wait behind the fetch that is parked. And the client sends its next fetch
+    /// before it has read that answer, so the new partition would wait for that one, too.
+    func expectNewPartitions() {
+        guard let parkedFetch else { return }
+        shortWaitsEnd = .now() + .milliseconds(250)
+        parkedFetch.hurry()
+    }
 }
 
 // MARK: Topics by id

@@ -46,6 +46,7 @@ enum ListOffsetsHandler {
     ) throws(KafkaCodecError) {
         let version = request.version
         let body = try ListOffsetsRequest(reading: &reader, version: version)
+        request.connection.expectNewPartitions()
         let count = body.topics.reduce(0) { $0 + $1.partitions.count }
         let pending = PendingAnswers<Finding>(count: count) { answer(request, body, $0) }
         let readsCommitted = body.isolationLevel == 1

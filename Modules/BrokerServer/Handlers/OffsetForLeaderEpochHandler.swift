@@ -18,6 +18,7 @@ enum OffsetForLeaderEpochHandler {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         let body = try OffsetForLeaderEpochRequest(reading: &reader, version: request.version)
+        request.connection.expectNewPartitions()
         let count = body.topics.reduce(0) { $0 + $1.partitions.count }
         let pending = PendingAnswers<Finding>(count: count) { respond(request, body, $0) }
         var place = 0

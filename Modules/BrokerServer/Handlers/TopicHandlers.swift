@@ -68,7 +68,10 @@ enum TopicHandlers {
             switch newTopic(topic, broker) {
             case .success(let new):
                 let target = new.configs[TopicConfig.martletDeadLetterTopic.name]
-                let refusal = request.refusal(ofDeadLetterTopic: target, for: new.name)
+                let check = new.configs[TopicConfig.martletHalfCheck.name]
+                let refusal: (KafkaError, String)? =
+                    request.refusal(ofDeadLetterTopic: target, for: new.name)
+                    ?? broker.refusal(ofCheck: check).map { (.invalidConfig, $0) }
                 if let refusal { refused[topic.name] = refusal } else { topics.append(new) }
             case .failure(let refusal): refused[topic.name] = (refusal.error, refusal.message)
             }

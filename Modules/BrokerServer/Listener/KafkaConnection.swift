@@ -33,12 +33,13 @@ final class KafkaConnection: ChannelDuplexHandler {
     var knownRights = KnownRights()
     /// The fetch of this connection that waits for data; given up when it closes.
     var parkedFetch: (any WaitingFetch)?
+    /// Until then its fetches wait only briefly: see `expectNewPartitions`.
+    var shortWaitsEnd = NIODeadline.distantPast
     /// The fetch session of this connection, if its client has begun one.
     var fetchSession: FetchSession?
     private(set) var lastActivity = NIODeadline.now()
 
-    /// Not `unowned`, whose references are counted at every use: the broker lets go of a connection
-    /// when it closes.
+    /// Not `unowned`, which is counted at every use: the broker lets go of a closed connection.
     let broker: Broker
     private let limits: ListenerLimits
     private var context: ChannelHandlerContext?
@@ -225,8 +226,7 @@ extension KafkaConnection {
         return false
     }
 
-    /// A text that stays as long as the connection, which counts as nobody's memory: a client may
-    /// send 32 KiB, and one that is so long is not kept.
+    /// Drops a long text: a client may send 32 KiB, and it would count as nobody's memory.
     private static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
 
     /// How long one connection keeps the loop from others: the request that is late is the last.

@@ -41,6 +41,7 @@ extension ShareLeader {
             completion(find)
         }
         guard let partition else { return end(ShareFind(error: .notLeaderOrFollower)) }
+        search.doubted?.remove(group)
         guard !reading.contains(group) else { return end(ShareFind()) }
         guard let deliveries = table.groups[group] else {
             return begin(group, rules, in: partition) { [self] refusal in
@@ -186,8 +187,7 @@ extension ShareLeader {
 extension ShareLeader {
     /// Lets a group begin here, unless it has; a fetch finds out later why that has failed.
     func begin(_ group: String) {
-        guard let partition, table.groups[group] == nil, !reading.contains(group),
-            table.groups.count < ShareTable.groupsMax
+        guard let partition, table.groups[group] == nil, !reading.contains(group), hasRoomForGroup
         else { return }
         begin(group, rules(of: group), in: partition) { [self] _ in offer(to: group) }
     }
@@ -202,7 +202,9 @@ extension ShareLeader {
         let logEnd = logEnd(rules)
         let begin = { [self] (offset: Int64) in
             guard table.groups[group] == nil else { return completion(nil) }
-            guard table.groups.count < ShareTable.groupsMax else {
+            guard hasRoomForGroup else {
+                // The member gets nothing this time, and fetches again.
+                if makeRoom() { return completion(ShareFind()) }
                 service.tellOfTooManyGroups(group, in: partition)
                 return completion(
                     ShareFind(error: .unknownServerError, message: Self.tooManyGroups)

@@ -17,6 +17,7 @@ final class ShareLeader {
     var reading: Set<String> = []
     /// The uptime before which a group writes no dead letters; the largest one while it does.
     var nextLetters: [String: Int64] = [:]
+    var search = ShareRoomSearch()
     /// The fetches that wait for records, by group, the oldest first.
     private var waiting: [String: [ShareFetchID]] = [:]
 

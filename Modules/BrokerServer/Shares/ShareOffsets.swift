@@ -107,8 +107,9 @@ extension ShareOffsetAnswer {
 }
 
 extension Broker {
-    /// Lets the deletion of a share group reach the partitions that it has read.
+    /// Lets the coordinators of share groups and the partitions that these read reach each other.
     func serveShares() {
+        shard.shares.askCoordinators = { [unowned self] in askCoordinators(of: $0, completion: $1) }
         shard.coordinator.removeShareState = { [unowned self] group, topics, completion in
             shareOffsets.delete(group, in: topics.compactMap { metadata.topic($0) }) { errors, _ in
                 // Clients try again after this one.
@@ -119,9 +120,18 @@ extension Broker {
 
     /// Answers a question about a partition that this broker leads.
     func answer(_ question: ShareOffsetQuestion, then: @escaping (ShareOffsetAnswer) -> Void) {
-        let absent = ShareOffsetAnswer(.notLeaderOrFollower)
-        askShareLeader(of: question.group, absent: absent, then: then) {
-            $0.answer(question, completion: $1)
+        ask(others.map.shard(of: question.group)) { broker, answer in
+            let partition = broker.shard.table.partition(of: question.group)
+            if let partition, partition.topic == TopicName.consumerOffsets.text {
+                let group = question.shareGroup
+                return broker.answerAsCoordinator(of: group, in: partition, completion: answer)
+            }
+            guard let leader = partition?.leadShares() else {
+                return answer(ShareOffsetAnswer(.notLeaderOrFollower))
+            }
+            leader.answer(question, completion: answer)
+        } then: {
+            then($0)
         }
     }
 }
@@ -156,9 +166,11 @@ extension ShareLeader {
             guard let offset = question.offset,
                 (0...partition.highWatermark.rawValue).contains(offset)
             else { return ended(.offsetOutOfRange) }
-            guard table.groups[group] != nil || table.groups.count < ShareTable.groupsMax else {
-                return ended(.policyViolation)
+            guard table.groups[group] != nil || hasRoomForGroup else {
+                // After the first of these errors the question comes again.
+                return ended(makeRoom() ? .notLeaderOrFollower : .policyViolation)
             }
+            search.doubted?.remove(group)
             let wanted = ShareDeliveries(at: max(offset, partition.history.start.rawValue))
             guard table.groups[group] != wanted || partition.shares.groups[group] != wanted else {
                 return log.confirmLeader(completion: ended)

@@ -26,8 +26,12 @@ final class ShareService {
     var fetches: [UInt64: PendingShareFetch] = [:]
     /// Tells Unix milliseconds.
     var unixClock: () -> Int64
+    /// Tells the milliseconds of the event loop's clock.
+    var uptimeClock: () -> Int64
     /// Whether long work is done on another thread; a simulation has only one.
     var usesThreads = true
+    /// Asks the coordinators of groups whether these are in use; nil where there are none.
+    var askCoordinators: (([String], @escaping ([ShareGroupStanding]) -> Void) -> Void)?
     private(set) weak var shard: Shard?
     private let eventLoop: any EventLoop
     private let logger: Logger
@@ -41,11 +45,12 @@ final class ShareService {
     /// The pause between two lines about the dead letters of one group; milliseconds.
     private static let linePause: Int64 = 600_000
 
-    private enum Line { case tooManyGroups, deadLetters }
+    private enum Line { case tooManyGroups, freedPlaces, deadLetters }
 
     init(_ shard: Shard) {
         (self.shard, eventLoop, logger) = (shard, shard.eventLoop, shard.logger)
         unixClock = { [weak shard] in shard?.unixMilliseconds ?? 0 }
+        uptimeClock = { [eventLoop] in Int64(eventLoop.now.uptimeNanoseconds / 1_000_000) }
         counters = Dictionary(
             uniqueKeysWithValues: ShareEvent.allCases.map {
                 ($0, shard.metrics.registry.counter(.shareRecords, ["event": $0.rawValue]))
@@ -53,9 +58,7 @@ final class ShareService {
         )
     }
 
-    var now: ShareTime {
-        ShareTime(uptime: Int64(eventLoop.now.uptimeNanoseconds / 1_000_000), unix: unixClock())
-    }
+    var now: ShareTime { ShareTime(uptime: uptimeClock(), unix: unixClock()) }
 
     /// The rules of a group for a topic, as the settings are now.
     func rules(of group: String, in topic: String?) -> ShareRules {
@@ -116,6 +119,11 @@ extension ShareService {
         BrokerLogLines.shareGroupRefused(group, partition, unlogged, logger)
     }
 
+    func tellOfFreed(_ groups: [String], _ areUnknown: Bool, in partition: Partition) {
+        guard let unlogged = lines.take(.freedPlaces) else { return }
+        BrokerLogLines.shareGroupsForgotten(groups, areUnknown, partition, unlogged, logger)
+    }
+
     func tellOfDeadLetters(of group: String, in partition: Partition, _ reason: String) {
         count([.deadLetterFailed: 1])
         let now = now.uptime
@@ -135,13 +143,35 @@ extension BrokerLogLines {
         _ unlogged: Int,
         _ logger: Logger
     ) {
-        // Their coordinators may not know them, and then no tool lists them.
         let names = partition.shares.groups.keys.shuffled().prefix(20).sorted()
         logger.warning(
             """
             Share group \(group.debugDescription) gets nothing of \
             \(partition.topic)-\(partition.id): \(ShareLeader.tooManyGroups). Among them are \
             \(names.map(\.debugDescription).joined(separator: ", "))\(more(unlogged))
+            """,
+            metadata: [
+                "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",
+            ]
+        )
+    }
+
+    fileprivate static func shareGroupsForgotten(
+        _ groups: [String],
+        _ areUnknown: Bool,
+        _ partition: Partition,
+        _ unlogged: Int,
+        _ logger: Logger
+    ) {
+        let names = groups.prefix(20).map(\.debugDescription).joined(separator: ", ")
+        let others = groups.count > 20 ? " and \(groups.count - 20) more" : ""
+        let reason =
+            areUnknown
+            ? "no coordinator knows of them" : "without members for offsets_retention_minutes"
+        logger.notice(
+            """
+            \(partition.topic)-\(partition.id) makes room for another share group, and forgets the \
+            offsets of \(names)\(others): \(reason)\(more(unlogged))
             """,
             metadata: [
                 "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",

@@ -445,4 +445,30 @@ import Testing
         }
         try await broker.stop()
     }
+
+    @Test func `a topic can name only a check-back that the broker has`() async throws {
+        let broker = try await TestBroker.start(change: {
+            $0.delays.checks["shop"] = { _, answer in answer(.commit) }
+        })
+        let client = try await broker.client()
+        for (check, error) in [("shpo", KafkaError.invalidConfig), ("shop", .none)] {
+            var topic = CreateTopicsRequest.CreatableTopic()
+            (topic.name, topic.numPartitions, topic.replicationFactor) = ("t", 1, 1)
+            topic.configs = [.init()]
+            (topic.configs[0].name, topic.configs[0].value) = ("martlet.half.check", check)
+            var request = CreateTopicsRequest()
+            request.topics = [topic]
+            let answer = try await client.call(.createTopics, 5, request, CreateTopicsResponse.self)
+            #expect(answer.topics.first?.errorCode == error.rawValue)
+        }
+        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+        (resource.resourceType, resource.resourceName, resource.configs) = (2, "t", [.init()])
+        (resource.configs[0].name, resource.configs[0].value) = ("martlet.half.check", "shpo")
+        var request = IncrementalAlterConfigsRequest()
+        request.resources = [resource]
+        typealias Response = IncrementalAlterConfigsResponse
+        let answer = try await client.call(.incrementalAlterConfigs, 1, request, Response.self)
+        #expect(answer.responses.first?.errorMessage?.hasSuffix("has shop.") == true)
+        try await broker.stop()
+    }
 }

@@ -406,4 +406,35 @@ import Testing
         }
         try await broker.stop()
     }
+
+    @Test(.timeLimit(.minutes(2)), arguments: [1, 3], [false, true])
+    func `no fetch holds up a consumer that asks where to begin`(shards: Int, asksEpoch: Bool)
+        async throws
+    {
+        let broker = try await TestBroker.start(shards: shards)
+        try await broker.createTopic("t", partitions: 3)
+        let client = try await broker.client()
+        var request = Self.fetchRequest("t", 0, wait: 600_000)
+        request.topics[0].partitions += [Int32(1), 2].map { number in
+            var partition = request.topics[0].partitions[0]
+            partition.partition = number
+            return partition
+        }
+        let fetch = TestClient.frame(.fetch, 11, request)
+        let parked = client.send(fetch)
+        while try await broker.reference.all({ $0.metrics.registry.value(.fetchesWaiting) ?? 0 })
+            .allSatisfy({ $0 == 0 })
+        {
+            try await Task.sleep(for: .milliseconds(1))
+        }
+        let question =
+            asksEpoch
+            ? TestClient.frame(.offsetForLeaderEpoch, 4, OffsetForLeaderEpochRequest())
+            : TestClient.frame(.listOffsets, 7, ListOffsetsRequest())
+        // The next fetch is sent before the answer is read, and does not wait either.
+        for answer in [parked, client.send(question), client.send(fetch)] {
+            _ = try await answer.get()
+        }
+        try await broker.stop()
+    }
 }

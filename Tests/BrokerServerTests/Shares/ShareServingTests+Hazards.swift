@@ -63,8 +63,11 @@ extension ShareServingTests {
         }
     }
 
-    func startWithCoordinator() async throws -> (TestBroker, TestClient) {
-        let (broker, client) = try await start()
+    func startWithCoordinator(
+        shards: Int = 1,
+        change: @Sendable (inout BrokerOptions) -> Void = { _ in }
+    ) async throws -> (TestBroker, TestClient) {
+        let (broker, client) = try await start(shards: shards, change: change)
         var find = FindCoordinatorRequest()
         find.key = "g"
         _ = try await client.call(.findCoordinator, 1, find, FindCoordinatorResponse.self)
@@ -117,10 +120,7 @@ extension ShareServingTests {
     @Test func `an answer that waits for a slow partition promises no lock that may be over`()
         async throws
     {
-        let (broker, client) = try await start(
-            partitions: 2,
-            group: ["share.record.lock.duration.ms": "1000"]
-        )
+        let (broker, client) = try await start(partitions: 2)
         try await produce(client, testBatch(["a"]))
         try await produce(client, testBatch(["b"]), to: 1)
         try await stall(1, broker)
@@ -134,8 +134,11 @@ extension ShareServingTests {
                 $0.shard.table.partition("t", 0)?.shares.groups["g"]?.runs.count
             } == 1
         }
-        // The time of the first partition's lock has to pass.
-        try await Task.sleep(for: .milliseconds(1_100))
+        // The time of the first partition's lock passes.
+        try await broker.reference.run { broker in
+            let clock = broker.shard.shares.uptimeClock
+            broker.shard.shares.uptimeClock = { clock() + 30_000 }
+        }
         try await resume(1, broker)
         #expect(try await got(waiting) == ["bx1"])
         #expect(try await ShareMember("2", broker).fetch(wait: 20_000) == ["ax1"])

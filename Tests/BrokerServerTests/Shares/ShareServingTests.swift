@@ -362,7 +362,7 @@ import Testing
         try await broker.stop()
     }
 
-    @Test func `nothing is served below the feature level, or to too many groups`() async throws {
+    @Test func `nothing is served below the feature level`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
         let member = try await ShareMember("1", broker)
@@ -370,14 +370,6 @@ import Testing
             try await member.call(member.requests.fetch()).errorCode
                 == KafkaError.unsupportedVersion.rawValue
         )
-        try await commit(.setFeatureLevel(FeatureLevel.newest), broker)
-        for number in 0...ShareTable.groupsMax {
-            (member.requests.group, member.requests.epoch) = ("\(number)", 0)
-            let partition = try await member.call(member.requests.fetch()).responses[0].partitions[
-                0
-            ]
-            #expect((partition.errorCode == 0) == (number < ShareTable.groupsMax))
-        }
         try await broker.stop()
     }
 

@@ -1,4 +1,5 @@
 import Model
+import NIOCore
 
 /// What the partitions of a share group have to know of it.
 struct ShareGroupSummary: Equatable, Sendable {
@@ -15,6 +16,25 @@ extension ConsumerGroupCoordinator {
             let catalog = topics
             let known = group.shareTopics.map(\.id).filter { catalog.groupTopic($0) != nil }
             return ShareGroupSummary(isEmpty: group.members.isEmpty, topics: known)
+        }
+    }
+
+    /// Says whether a share group is in use: `groupIDNotFound` if there is none, `unknownMemberID`
+    /// if it has been without members for as long as offsets are kept.
+    func use(of id: String) -> KafkaError {
+        switch partition(ofMembersOf: id) {
+        case .failure(let error): return error
+        case .success(let partition):
+            if let error = partition.unavailable(for: id) { return error }
+            guard let group = partition.modern[id]?.group, group.kind == .share else {
+                return .groupIDNotFound
+            }
+            // Release 0.9.0 noted no time for a group that was made by setting its offsets.
+            guard group.members.isEmpty, group.stamp.timestamp > 0,
+                let now = partition.clock().retentionTime
+            else { return .none }
+            let retention = partition.settings.offsetsRetention.nanoseconds / 1_000_000
+            return now - group.stamp.timestamp >= retention ? .unknownMemberID : .none
         }
     }
 
@@ -84,6 +104,11 @@ extension OffsetsPartition {
         let context = context(of: id, .share)
         let added = adding.compactMap { context.topics.groupTopic($0) }
         live.group.changeShareTopics(adding: added, removing: Set(removing), context)
+        if !added.isEmpty {
+            // Who sets the offsets of a group wants to use it: it is not abandoned.
+            live.group.stamp.timestamp = context.now.unixMilliseconds
+            live.group.records.append(.stamp(live.group.stamp))
+        }
         settle(id, context, completion: completion)
     }
 }

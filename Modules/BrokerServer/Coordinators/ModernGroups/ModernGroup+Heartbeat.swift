@@ -106,7 +106,9 @@ extension ModernGroup {
             behind.contains(beat.memberID) || planning.isDue || planning.isUnderWay
             || member.subscription.pattern.map { patterns[$0]?.matches == nil } ?? false
         put(member, as: beat.memberID)
-        let usual = context.timing.heartbeatInterval
+        var usual = context.timing.heartbeatInterval
+        // A member that is alone inherits nothing.
+        if members.count > 1, let quick = context.timing.quickInterval { usual = min(usual, quick) }
         return MemberAnswer(
             memberID: beat.memberID,
             epoch: member.assignment.epoch,
@@ -137,6 +139,11 @@ extension ModernGroup {
     ) {
         let newest = max(stamp.epoch, 1)
         var next = member.assignment
+        if !next.assigned.isEmpty {
+            member.gatheringEnd = nil
+        } else if member.gatheringEnd == nil, member.target.contains(where: isFree) {
+            member.gatheringEnd = context.now.uptime + settings.gatheringTime
+        }
         if !behind.contains(memberID) {
             next.isWaiting = false
             next.epoch = newest
@@ -179,6 +186,10 @@ extension ModernGroup {
             return next
         }
         next.epoch = newest
+        if isGathering(member, context.now) {
+            next.isWaiting = true
+            return next
+        }
         for partition in member.target where next.assigned[partition] == nil {
             if isFree(partition) || released[partition] != nil, mayKnow(member, partition, context)
             {
@@ -188,6 +199,17 @@ extension ModernGroup {
             }
         }
         return next
+    }
+
+    /// Whether a member without partitions waits a little, to get all of them in one answer.
+    ///
+    /// librdkafka stops fetching what it has whenever it gets more, and then may not begin again
+    /// for a second.
+    private func isGathering(_ member: ModernMember, _ now: CoordinatorTime) -> Bool {
+        guard !member.isClassic, let end = member.gatheringEnd, now.uptime < end else {
+            return false
+        }
+        return !member.target.allSatisfy(isFree)
     }
 
     /// Whether members go on reading what they have to give up, since others are not ready for it.

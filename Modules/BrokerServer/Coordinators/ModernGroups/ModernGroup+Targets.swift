@@ -10,6 +10,8 @@ struct AssignmentPlanning: Sendable {
     var isUnderWay = false
     /// They are not computed before this, so that members that start together cause few changes.
     var notBefore = NIODeadline.distantPast
+    /// The same when a member has left: it is sooner, since that member's partitions rest.
+    var notBeforeAfterLeave = NIODeadline.distantPast
     /// Until then they wait for the topics of new patterns.
     var patternsEnd = NIODeadline.distantPast
     /// The topics in use as they were last looked up, in the order of their names.
@@ -162,6 +164,7 @@ extension ModernGroup {
         }
         let now = context.now.uptime
         planning.notBefore = now + settings.assignmentInterval
+        planning.notBeforeAfterLeave = now + settings.shortHeartbeatInterval
         planning.handOverEnd = now + context.timing.heartbeatInterval + .seconds(1)
     }
 

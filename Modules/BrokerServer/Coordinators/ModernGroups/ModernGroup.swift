@@ -15,6 +15,8 @@ struct ModernMember: Sendable {
     var revocationEnd = NIODeadline.distantFuture
     /// When a classic member has to have sent the JoinGroup or SyncGroup that is due.
     var stepEnd = NIODeadline.distantFuture
+    /// Until when it may wait to get its first partitions all at once; nil while none is free.
+    var gatheringEnd: NIODeadline?
     /// Nil until this coordinator has heard from it.
     var visibility: TopicVisibility?
     /// Whether it is known to have heard of `assignment.assigned`.
@@ -244,6 +246,7 @@ extension ModernGroup {
         guard !memberIDs.isEmpty else { return }
         for memberID in memberIDs { drop(memberID) }
         raiseEpoch()
+        planning.notBefore = min(planning.notBefore, planning.notBeforeAfterLeave)
         guard members.isEmpty else { return }
         // From this time on the offsets grow old.
         stamp = AssignmentStamp(epoch: epoch, timestamp: now.unixMilliseconds)

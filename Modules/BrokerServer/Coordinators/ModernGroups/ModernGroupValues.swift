@@ -82,11 +82,18 @@ extension GroupTopic {
 struct GroupTiming: Equatable, Sendable {
     var sessionTimeout = TimeAmount.seconds(45)
     var heartbeatInterval = TimeAmount.seconds(5)
+    /// The interval of members that may inherit partitions; nil if the group has set its own.
+    var quickInterval: TimeAmount?
 }
 
 extension GroupTiming {
     /// The times that the settings of a group give to its kind.
-    init(_ settings: GroupSettings, _ kind: ModernGroupKind) {
+    ///
+    /// - Parameter quickInterval: counts unless the group has set an interval.
+    init(_ configs: TopicConfigs, _ kind: ModernGroupKind, quickInterval: TimeAmount) {
+        let settings = configs.entries.isEmpty ? .defaults : GroupSettings(configs)
+        let key =
+            kind == .share ? "share.heartbeat.interval.ms" : "consumer.heartbeat.interval.ms"
         let (timeout, interval) =
             switch kind {
             case .consumer:
@@ -95,8 +102,22 @@ extension GroupTiming {
             }
         self.init(
             sessionTimeout: .milliseconds(Int64(timeout)),
-            heartbeatInterval: .milliseconds(Int64(interval))
+            heartbeatInterval: .milliseconds(Int64(interval)),
+            quickInterval: configs[key] == nil ? quickInterval : nil
         )
+    }
+
+    /// The shortest interval with which so many members send 1,000 heartbeats a second at most.
+    ///
+    /// The others hear that a member has left only in the answer to a heartbeat, and its partitions
+    /// rest until then. That answer cannot be held back until there is news: commits use the same
+    /// connection and would wait behind it, and clients do not confirm an assignment meanwhile.
+    ///
+    /// It grows by doubling, since the Java client logs each change.
+    static func quickInterval(forMembers count: Int) -> TimeAmount {
+        var milliseconds = 200
+        while milliseconds < count { milliseconds *= 2 }
+        return .milliseconds(Int64(milliseconds))
     }
 }
 

@@ -104,6 +104,11 @@ extension OffsetsPartition {
             || modern.values.count { $0.group.kind == .share } < half
     }
 
+    /// How many members of consumer groups and share groups have others in their group.
+    var membersNotAlone: Int {
+        modern.values.lazy.map(\.group.members.count).filter { $0 > 1 }.reduce(0, +)
+    }
+
     /// Whether a name is used by anything but a `ModernGroup`.
     func hasOffsetsOrClassicGroup(_ id: String) -> Bool {
         if groups[id] != nil || committing[id] != nil { return true }

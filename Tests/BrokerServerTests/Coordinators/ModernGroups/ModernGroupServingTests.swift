@@ -114,6 +114,76 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(.timeLimit(.minutes(2)))
+    func `members that may inherit partitions ask often, unless they are many or told otherwise`()
+        async throws
+    {
+        let (broker, client) = try await start()
+        func joining(_ id: String) -> ConsumerGroupHeartbeatRequest {
+            var request = Self.joining
+            (request.memberId, request.subscribedTopicNames) = (id, ["none"])
+            return request
+        }
+        var beat = joining("a")
+        func wait(forInterval wanted: Int32) async throws {
+            while true {
+                let answer = try await send(beat, client)
+                try #require(answer.errorCode == 0)
+                if answer.heartbeatIntervalMs == wanted { return }
+                beat.memberEpoch = answer.memberEpoch
+                try await Task.sleep(for: .milliseconds(2))
+            }
+        }
+        try await wait(forInterval: 5_000)
+        _ = try await send(joining("b"), client)
+        try await wait(forInterval: 200)
+        for number in 0..<199 { _ = try await send(joining("\(number)"), client) }
+        try await wait(forInterval: 400)
+        try await broker.reference.run { broker in
+            let set = TopicConfigs([ConfigEntry("consumer.heartbeat.interval.ms", "5000")])
+            let change = GroupConfigChange(group: "g", configs: ConfigDelta(set: set))
+            (broker.controllers as? TestController)?.commit(.changeGroupConfigs(change))
+        }
+        try await wait(forInterval: 5_000)
+        try await broker.stop()
+    }
+
+    @Test func `of names that Unicode takes for equal only one is a group`() async throws {
+        let (broker, client) = try await start()
+        let names: [(String, KafkaError)] = [
+            ("caf\u{E9}", .none), ("cafe\u{301}", .invalidGroupID),
+            ("\u{212A}", .invalidGroupID), ("K", .none), ("😀", .none),
+        ]
+        for (name, error) in names {
+            var request = Self.joining
+            request.groupId = name
+            #expect(try await send(request, client).errorCode == error.rawValue)
+            var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+            (resource.resourceType, resource.resourceName) = (32, name)
+            var alter = IncrementalAlterConfigsRequest()
+            alter.resources = [resource]
+            typealias Altered = IncrementalAlterConfigsResponse
+            let altered = try await client.call(.incrementalAlterConfigs, 1, alter, Altered.self)
+            let isRefused = altered.responses.first?.errorCode == KafkaError.invalidGroupID.rawValue
+            #expect(isRefused == (error != .none))
+            var describe = DescribeConfigsRequest()
+            describe.resources = [.init()]
+            (describe.resources[0].resourceType, describe.resources[0].resourceName) = (32, name)
+            typealias Described = DescribeConfigsResponse
+            let described = try await client.call(.describeConfigs, 4, describe, Described.self)
+            #expect(described.results.first?.errorCode == error.rawValue)
+        }
+        #expect(try await list([], client).count == 3)
+        try await broker.stop()
+    }
+
+    @Test func `a name that an older release has stored stays in use`() {
+        let (driver, old) = (ModernGroupDriver(), "e\u{301}\u{301}")
+        #expect(!driver.table.admits(old))
+        driver.table.heartbeat(old, .consumer, ModernGroupDriver.joining("a")) { _ in }
+        #expect(driver.table.admits(old) && !driver.table.admits("e\u{341}\u{301}"))
+    }
+
     @Test func `what is wrong with a heartbeat is said by name`() async throws {
         let (broker, client) = try await start()
         let changes: [(KafkaError, (inout ConsumerGroupHeartbeatRequest) -> Void)] = [

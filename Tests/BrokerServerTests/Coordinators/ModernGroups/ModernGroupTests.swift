@@ -160,6 +160,37 @@ import Testing
         #expect(driver.group?.members.values.map(\.target.count) == [1, 1, 1, 1])
     }
 
+    @Test(arguments: [false, true])
+    func `a new member gets its partitions at once, unless a reader is slow`(isSlow: Bool) throws {
+        let driver = Driver(partitions: 6)
+        for name in ["a", "b"] { try driver.answer(Driver.joining(name)) }
+        try driver.settle("a", "b")
+        try driver.answer(Driver.joining("c"))
+        func giveUp(_ name: String) throws {
+            let kept = try driver.beat(name, owned: driver.assigned(name)).assignment
+            try driver.beat(name, owned: kept)
+        }
+        try giveUp("a")
+        try driver.beat("c")
+        #expect(driver.assigned("c") == [])
+        if isSlow { driver.wait(milliseconds: 400) } else { try giveUp("b") }
+        #expect(try driver.beat("c").assignment?.count == (isSlow ? 1 : 2))
+    }
+
+    @Test func `the partitions of a member that leaves wait for no earlier change`() throws {
+        let driver = Driver { $0.assignmentInterval = .milliseconds(500) }
+        for name in ["a", "b"] { try driver.answer(Driver.joining(name)) }
+        driver.wait(milliseconds: 500)
+        try driver.answer(MemberHeartbeat(memberID: "a", epoch: -1))
+        driver.wait(milliseconds: 100)
+        #expect(driver.group?.members["b"]?.target.count == 4)
+    }
+
+    @Test(arguments: [(2, 200), (200, 200), (201, 400), (1_000, 1_600), (10_000, 12_800)])
+    func `members at rest send 1,000 heartbeats a second at most`(count: Int, interval: Int64) {
+        #expect(GroupTiming.quickInterval(forMembers: count) == .milliseconds(interval))
+    }
+
     // MARK: Patterns
 
     @Test func `a pattern finds new topics, but only those that its member may see`() throws {

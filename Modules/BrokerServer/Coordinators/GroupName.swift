@@ -1,0 +1,30 @@
+/// Which names a group may have.
+///
+/// Swift takes texts for equal that Unicode does, such as "é" as one code point and as two. Kafka
+/// compares bytes, and so does the choice of the coordinator. Of such texts only one is in
+/// Normalization Form C: since the others are refused, no two groups meet in any table.
+enum GroupName {
+    /// What a client is told of a name that is not normal.
+    static let refusal = "The name of a group must be in Unicode's Normalization Form C."
+
+    /// Whether a name is in Normalization Form C, as all of ASCII is.
+    static func isNormal(_ name: String) -> Bool {
+        guard name.utf8.contains(where: { $0 >= 0x80 }) else { return true }
+        // The normalization by which the standard library compares; Foundation's needs ICU.
+        var normal: [UInt8] = []
+        name._withNFCCodeUnits { normal.append($0) }
+        return normal.elementsEqual(name.utf8)
+    }
+}
+
+extension OffsetsPartition {
+    /// Whether a name may be used here: it is normal, or an older release has stored these bytes.
+    func admits(_ name: String) -> Bool {
+        guard !GroupName.isNormal(name) else { return true }
+        // Only the coordinator knows all that is stored; the client is told to look for it.
+        guard unavailable == nil else { return true }
+        return store.groups.index(forKey: name).map {
+            store.groups.keys[$0].utf8.elementsEqual(name.utf8)
+        } ?? false
+    }
+}

@@ -1,0 +1,100 @@
+import KafkaProtocol
+import LogCapture
+import Model
+import NIOCore
+import Testing
+
+@testable import BrokerServer
+
+// The places for share groups in a partition.
+extension ShareServingTests {
+    private func beat(_ group: String, epoch: Int32, _ client: TestClient) async throws {
+        var beat = ShareGroupHeartbeatRequest()
+        (beat.groupId, beat.memberId, beat.memberEpoch) = (group, "a", epoch)
+        beat.subscribedTopicNames = ["t"]
+        typealias Response = ShareGroupHeartbeatResponse
+        #expect(try await client.call(.shareGroupHeartbeat, 1, beat, Response.self).errorCode == 0)
+    }
+
+    /// Fetches under the name of a group, and returns the partition's error.
+    @discardableResult
+    private func fetch(as group: String, _ member: ShareMember) async throws -> Int16 {
+        (member.requests.group, member.requests.epoch) = (group, 0)
+        return try await member.call(member.requests.fetch()).responses[0].partitions[0].errorCode
+    }
+
+    private func places(_ broker: TestBroker) async throws -> Set<String> {
+        let all = try await broker.reference.all { broker in
+            broker.shard.table.partition("t", 0).map { Array($0.shares.groups.keys) } ?? []
+        }
+        return Set(all.joined())
+    }
+
+    @Test(arguments: [1, 3])
+    func `invented names give up their places when another group needs one`(shards: Int)
+        async throws
+    {
+        let (broker, client) = try await startWithCoordinator(shards: shards)
+        let member = try await ShareMember("1", broker)
+        for group in ["g", "busy", "left"] { try await beat(group, epoch: 0, client) }
+        try await beat("left", epoch: -1, client)
+        for group in ["busy", "left"] + (2..<ShareTable.groupsMax).map({ "\($0)" }) {
+            #expect(try await fetch(as: group, member) == 0)
+        }
+        let real = try await ShareMember("2", broker)
+        try await eventually { try await real.fetch() == ["ax1", "bx1"] }
+        #expect(try await places(broker) == ["g", "busy", "left"])
+        #expect(broker.log.texts.count { $0.contains("no coordinator knows of them") } == 1)
+        try await broker.stop()
+    }
+
+    @Test func `a group that exists loses its place only after a long time without members`()
+        async throws
+    {
+        let (broker, client) = try await startWithCoordinator {
+            $0.consumerGroups.offsetsRetention = .zero
+        }
+        let member = try await ShareMember("1", broker)
+        for number in 0..<ShareTable.groupsMax {
+            try await beat("\(number)", epoch: 0, client)
+            try await fetch(as: "\(number)", member)
+        }
+        try await eventually { try await fetch(as: "g", member) != 0 }
+        #expect(try await places(broker).count == ShareTable.groupsMax)
+        for group in ["7", "8"] { try await beat(group, epoch: -1, client) }
+        try await eventually {
+            try await broker.reference.run {
+                $0.shard.table.partition("t", 0)?.shareLeader?.search.notBefore = .min
+            }
+            try await fetch(as: "g", member)
+            return try await places(broker).contains("g")
+        }
+        #expect(try await places(broker).intersection(["7", "8"]) == ["8"])
+        try await broker.stop()
+    }
+
+    @Test func `a group that fetches while its coordinator is asked keeps its place`() async throws
+    {
+        let (broker, _) = try await start()
+        let member = try await ShareMember("1", broker)
+        for group in ["new", "old"] { try await fetch(as: group, member) }
+        try await broker.reference.run { broker in
+            guard let leader = broker.shard.table.partition("t", 0)?.shareLeader else { return }
+            leader.service.askCoordinators = { groups, answer in
+                let wish = ShareWish(
+                    group: "new",
+                    holder: 1,
+                    recordsMax: 1,
+                    bytesMax: 1,
+                    isExact: true
+                )
+                leader.acquire(for: wish, isFirst: true, decided: { _ in }, completion: { _ in })
+                answer(groups.map { _ in .unknown })
+            }
+            _ = leader.makeRoom()
+            leader.service.askCoordinators = nil
+            #expect(Array(leader.table.groups.keys) == ["new"])
+        }
+        try await broker.stop()
+    }
+}
