@@ -118,9 +118,13 @@ public struct KafkaReader {
         likely other: String
     ) throws(KafkaCodecError) -> String? {
         guard let length = try readLength(flexible: flexible, isText: true) else { return nil }
-        let isSame =
-            length == other.utf8.count
-            && buffer.withUnsafeReadableBytes { $0.prefix(length).elementsEqual(other.utf8) }
+        var text = other
+        let isSame = text.withUTF8 { text in
+            text.count == length
+                && buffer.withUnsafeReadableBytes { bytes in
+                    bytes.count >= length && text.indices.allSatisfy { text[$0] == bytes[$0] }
+                }
+        }
         guard isSame else { return try readText(length) }
         buffer.moveReaderIndex(forwardBy: length)
         return other

@@ -232,7 +232,13 @@ extension RaftManager {
         config.heartbeatPatience = 2
         log.keepsRecords = stateMachine.keepsRecords
         let trace = isSilent ? nil : interceptor?.starting(from: log)
-        let node = RaftNode(config: config, storage: log, seed: nextRandom(), trace: trace)
+        let node = RaftNode(
+            config: config,
+            storage: log,
+            seed: nextRandom(),
+            spare: spare,
+            trace: trace
+        )
         let replica = Replica(
             manager: self,
             storage: storage(of: log),

@@ -46,6 +46,8 @@ public final class RaftManager {
     private(set) var tickWork: [(_ ticks: UInt64) -> Void] = []
     /// What the group that is looked at has ready; its memory is used again for the next one.
     private var ready = Ready()
+    /// What the groups' cores borrow.
+    let spare = SpareMemory()
     private var hasFailed = false
     /// Reads for replicas that lag far behind.
     var catchUps: CatchUpQueue
@@ -330,6 +332,7 @@ extension RaftManager {
         // A copy of a message would count the owners of its payloads, which nobody asks for here.
         for place in batch.indices {
             let replica = batch[place].0
+            defer { spare.takeBackResponses(of: &batch[place].1) }
             guard !replica.isStopped, !replica.isSuspect else { continue }
             if let last = batch[place].1.entries.lastIndex {
                 replica.durable = last

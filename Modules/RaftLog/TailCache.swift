@@ -6,7 +6,7 @@ import Telemetry
 ///   have a cache of their own.
 /// - Invariant: payloads above a group's applied index are never dropped, unless the group has to
 ///   read the next one from disk anyway; of the others, those of the group that appended least
-///   recently go first, or that was asked for room least recently and had to keep what it has.
+///   recently go first, roughly, or that was asked for room least recently and had to keep what it has.
 final class TailCache: @unchecked Sendable {
     // `@unchecked Sendable`: the directory carries it between threads, but only `GroupLog`s touch
     // it, and all that get the same cache belong to one event loop.
@@ -14,6 +14,8 @@ final class TailCache: @unchecked Sendable {
     private let metric: GaugeMetric
     private var gauge: GaugePart
     private(set) var bytes = 0
+    /// How many bytes have ever come in.
+    private var addedBytes = 0
     /// The groups that may have payloads to lose, in a ring: the one that appended least recently
     /// follows this link.
     let sentinel = TailLink()
@@ -44,11 +46,15 @@ final class TailCache: @unchecked Sendable {
     func add(_ count: Int, _ link: TailLink) {
         bytes += count
         gauge.set(bytes)
+        addedBytes &+= count
+        // To move a link touches two other groups. One that was moved lately is far enough back.
+        guard link.next == nil || addedBytes &- link.movedAt > bytesMax / 8 else { return }
         putLast(link)
     }
 
     private func putLast(_ link: TailLink) {
         link.unlink()
+        link.movedAt = addedBytes
         link.previous = sentinel.previous
         link.next = sentinel
         sentinel.previous?.next = link
@@ -63,6 +69,7 @@ final class TailCache: @unchecked Sendable {
     /// Lets a group go that has `count` bytes here; gives it a cache that is its own.
     func separate(_ count: Int, _ link: TailLink) -> TailCache {
         remove(count)
+        link.unlink()
         let own = TailCache(bytesMax: bytesMax, gauge: metric)
         own.add(count, link)
         return own
@@ -82,7 +89,8 @@ final class TailCache: @unchecked Sendable {
                 oldest.unlink()
                 continue
             }
-            owner.dropPayloads(atLeast: bytes - bytesMax)
+            // A little more than is needed, so that the next entries find room without a look.
+            owner.dropPayloads(atLeast: bytes - bytesMax + bytesMax / 1024)
             if owner.tail.heldBytes == 0 {
                 // Its next append brings it back.
                 oldest.unlink()
@@ -96,7 +104,10 @@ final class TailCache: @unchecked Sendable {
 
 /// A group's place in the order of eviction.
 final class TailLink {
-    weak var owner: GroupLog?
+    /// Not `weak`, which would make every use of the log slower; a log leaves the ring at its end.
+    unowned var owner: GroupLog?
+    /// What the cache had taken in when this was last moved to the end; bytes.
+    var movedAt = 0
     var next: TailLink?
     var previous: TailLink?
 

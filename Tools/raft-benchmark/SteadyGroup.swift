@@ -43,6 +43,7 @@ final class SteadyGroup {
     private final class Member {
         var node: RaftNode
         let storage: RingStorage
+        let spare = SpareMemory()
         var ready = Ready()
         var inbox: [Message] = []
         var answers: [Message] = []
@@ -52,7 +53,7 @@ final class SteadyGroup {
             var config = RaftConfig(id: id)
             config.preVote = false
             storage = RingStorage(ConfState(voters: [1, 2, 3]))
-            node = RaftNode(config: config, storage: storage, seed: id.rawValue)
+            node = RaftNode(config: config, storage: storage, seed: id.rawValue, spare: spare)
         }
 
         func stepInbox() {
@@ -161,6 +162,9 @@ final class SteadyGroup {
                 member.answers.append(message.applyResponse)
             default: deliver(message, from: member)
             }
+        }
+        for place in member.ready.messages.indices {
+            member.spare.takeBackResponses(of: &member.ready.messages[place])
         }
     }
 

@@ -20,11 +20,16 @@ package struct RaftLogView {
     private var isWaitingForEntries = false
     private let sink: LogSink
 
-    init(storage: any LogStorage, applyingBytesMax: Int, sink: LogSink) {
+    init(
+        storage: any LogStorage,
+        applyingBytesMax: Int,
+        sink: LogSink,
+        spare: SpareMemory = SpareMemory()
+    ) {
         let lastIndex = storage.lastIndex
         let beforeFirst: LogIndex = storage.firstIndex - 1
         self.storage = storage
-        self.unstable = UnstableLog(offset: lastIndex + 1, sink: sink)
+        self.unstable = UnstableLog(offset: lastIndex + 1, sink: sink, spare: spare)
         self.committed = beforeFirst
         self.applying = beforeFirst
         self.applied = beforeFirst
@@ -35,7 +40,7 @@ package struct RaftLogView {
     var firstIndex: LogIndex { unstable.firstIndex ?? storage.firstIndex }
     var lastIndex: LogIndex { unstable.lastIndex ?? storage.lastIndex }
     var hasUnstableEntries: Bool { !unstable.entries.isEmpty }
-    var hasUnstableSnapshot: Bool { unstable.snapshot != nil }
+    var hasUnstableSnapshot: Bool { unstable.hasSnapshot }
     /// The last entry that is known to be stored; nil while a snapshot is being installed.
     package var stableIndex: LogIndex? { hasUnstableSnapshot ? nil : unstable.offset - 1 }
 
@@ -255,9 +260,6 @@ extension RaftLogView {
 
 extension RaftLogView {
     mutating func handOverUnstable() { unstable.handOver() }
-
-    /// Gives back the memory that is kept for the next entries.
-    mutating func releaseSpareMemory() { unstable.releaseSpareMemory() }
 
     mutating func becameStable(_ index: LogIndex, term: Term) {
         unstable.becameStable(index, term: term)

@@ -7,35 +7,38 @@ import Model
 /// - Invariant: `offset <= handedOver <= offset + entries.count`; a snapshot ends at `offset - 1`
 ///   or, after more was confirmed, before it.
 struct UnstableLog {
-    private(set) var snapshot: Snapshot?
+    private var box: SnapshotBox?
     private(set) var entries: [Entry] = []
     private(set) var offset: LogIndex
     private(set) var isSnapshotHandedOver = false
     private(set) var handedOver: LogIndex
-    /// How many entries' memory is kept when there are none.
-    private static let capacityKept = 64
     private let sink: LogSink
+    private let spare: SpareMemory
 
-    init(offset: LogIndex, sink: LogSink) {
+    init(offset: LogIndex, sink: LogSink, spare: SpareMemory = SpareMemory()) {
         self.offset = offset
         self.handedOver = offset
         self.sink = sink
+        self.spare = spare
     }
+
+    var snapshot: Snapshot? { box?.snapshot }
+    var hasSnapshot: Bool { box != nil }
 
     private var end: LogIndex { offset + UInt64(entries.count) }
 
     /// The first index after the snapshot, if there is one.
-    var firstIndex: LogIndex? { snapshot.map { $0.metadata.index + 1 } }
+    var firstIndex: LogIndex? { box.map { $0.snapshot.metadata.index + 1 } }
 
     /// The last index, if entries or snapshot tell it.
     var lastIndex: LogIndex? {
-        entries.isEmpty ? snapshot?.metadata.index : end - 1
+        entries.isEmpty ? box?.snapshot.metadata.index : end - 1
     }
 
     /// The term of an entry, if this part of the log knows it.
     func term(at index: LogIndex) -> Term? {
         if index >= offset { return index < end ? entries[place(index)].term : nil }
-        guard let metadata = snapshot?.metadata, metadata.index == index else { return nil }
+        guard let metadata = box?.snapshot.metadata, metadata.index == index else { return nil }
         return metadata.term
     }
 
@@ -46,6 +49,9 @@ struct UnstableLog {
     var nextEntries: EntryList {
         hasNextEntries ? EntryList(entries[place(handedOver)...]) : EntryList()
     }
+
+    /// Whether there is a snapshot that was not handed to storage yet.
+    var hasNextSnapshot: Bool { hasSnapshot && !isSnapshotHandedOver }
 
     /// The snapshot, unless it was handed to storage already.
     var nextSnapshot: Snapshot? { isSnapshotHandedOver ? nil : snapshot }
@@ -68,7 +74,7 @@ extension UnstableLog {
     /// Notes that everything here was handed to storage.
     mutating func handOver() {
         handedOver = end
-        if snapshot != nil { isSnapshotHandedOver = true }
+        if hasSnapshot { isSnapshotHandedOver = true }
     }
 
     /// Drops the entries up to one that storage confirmed, unless that one was replaced since.
@@ -87,8 +93,7 @@ extension UnstableLog {
         }
         let count = place(index) + 1
         if count == entries.count {
-            // The next entries find room, but a burst does not keep its memory for ever.
-            entries.removeAll(keepingCapacity: entries.capacity <= Self.capacityKept)
+            spare.entries.takeBack(&entries)
         } else {
             entries.removeFirst(count)
         }
@@ -96,13 +101,10 @@ extension UnstableLog {
         handedOver = max(handedOver, offset)
     }
 
-    /// Gives back the memory that is kept for the next entries.
-    mutating func releaseSpareMemory() { if entries.isEmpty { entries = [] } }
-
     /// Drops the snapshot that storage confirmed, unless there is another one.
     mutating func snapshotBecameStable(_ index: LogIndex) {
         guard snapshot?.metadata.index == index else { return }
-        snapshot = nil
+        box = nil
         isSnapshotHandedOver = false
     }
 }
@@ -115,7 +117,7 @@ extension UnstableLog {
         offset = snapshot.metadata.index + 1
         handedOver = offset
         entries = []
-        self.snapshot = snapshot
+        box = SnapshotBox(snapshot)
         isSnapshotHandedOver = false
     }
 
@@ -124,6 +126,7 @@ extension UnstableLog {
         guard place < new.count else { return }
         let from = new.index(at: place)
         if from != end { cut(from: from) }
+        spare.entries.lend(to: &entries)
         for place in place..<new.count { entries.append(new[place]) }
     }
 

@@ -39,6 +39,9 @@ public struct Message: Sendable {
         }
     }
 
+    /// Takes out the responses that were given to it.
+    mutating func takeResponses() -> [Message]? { storedResponses.take() }
+
     private var storedResponses: [Message]?
     private var isAnsweredByItself = false
     private var box: SnapshotBox?
@@ -104,7 +107,7 @@ public struct Message: Sendable {
 }
 
 /// Keeps the rare snapshot out of every other message's bytes.
-private final class SnapshotBox: Sendable {
+final class SnapshotBox: Sendable {
     let snapshot: Snapshot
 
     init(_ snapshot: Snapshot) { self.snapshot = snapshot }

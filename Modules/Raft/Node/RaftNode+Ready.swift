@@ -6,7 +6,7 @@ extension RaftNode {
     /// Whether `ready()` has something to say.
     public var hasReady: Bool {
         !messages.isEmpty || !messagesAfterAppend.isEmpty || !readStates.isEmpty
-            || log.unstable.hasNextEntries || log.unstable.nextSnapshot != nil
+            || log.unstable.hasNextEntries || log.unstable.hasNextSnapshot
             || log.hasNextCommitted(allowUnstable: appliesUnstable)
             || softState != previousSoftState || hardState != previousHardState
     }
@@ -20,11 +20,7 @@ extension RaftNode {
 
     /// Gives back the memory that is kept for the next round; one that comes takes it again.
     public mutating func releaseSpareMemory() {
-        if messages.isEmpty { messages = [] }
-        if messagesAfterAppend.isEmpty { messagesAfterAppend = [] }
         if readStates.isEmpty { readStates = [] }
-        responseBuffers = ResponseBuffers()
-        log.releaseSpareMemory()
         for place in tracker.peers.indices where tracker.peers[place].inflights.count == 0 {
             tracker.peers[place].inflights.reset()
         }
@@ -37,7 +33,7 @@ extension RaftNode {
         ready.removeAll()
         ready.entries = log.unstable.nextEntries
         ready.committedEntries = log.nextCommitted(allowUnstable: appliesUnstable)
-        ready.snapshot = log.unstable.nextSnapshot
+        if log.unstable.hasNextSnapshot { ready.snapshot = log.unstable.nextSnapshot }
         let (soft, hard) = (softState, hardState)
         if soft != previousSoftState { ready.softState = soft }
         if hard != previousHardState { ready.hardState = hard }
@@ -45,8 +41,11 @@ extension RaftNode {
         ready.mustSync =
             !ready.entries.isEmpty || hard.term != previousHardState.term
             || hard.vote != previousHardState.vote
-        swap(&ready.messages, &messages)
-        swap(&ready.readStates, &readStates)
+        if !messages.isEmpty {
+            swap(&ready.messages, &messages)
+            spare.messages.takeBack(&messages)
+        }
+        if !readStates.isEmpty { swap(&ready.readStates, &readStates) }
         if config.asyncStorageWrites {
             addStorageMessages(&ready)
         } else {
@@ -78,24 +77,16 @@ extension RaftNode {
                 append.vote = hardState.vote
                 append.commit = hardState.commit
             }
-            if let response = storageAppendResponse(ready.snapshot) {
-                messagesAfterAppend.append(response)
+            if let response = storageAppendResponse(ready.snapshot) { sendAfterAppend(response) }
+            if !messagesAfterAppend.isEmpty {
+                append.responses = messagesAfterAppend
+                messagesAfterAppend = []
             }
-            append.responses = takeResponses(isKept: ready.snapshot == nil)
             ready.messages.append(append)
         }
         if !ready.committedEntries.isEmpty {
             ready.messages.append(Message(applying: ready.committedEntries, by: id))
         }
-    }
-
-    /// The responses to the write that is handed out now.
-    private mutating func takeResponses(isKept: Bool) -> [Message] {
-        if isKept { return responseBuffers.handOut(&messagesAfterAppend) }
-        // A snapshot in a response is not to be kept alive.
-        let responses = messagesAfterAppend
-        messagesAfterAppend = []
-        return responses
     }
 
     /// Sync mode: what asynchronous writes would answer is kept until `advance`.
@@ -108,7 +99,7 @@ extension RaftNode {
                 ready.messages.append(message)
             }
         }
-        messagesAfterAppend = []
+        spare.messages.takeBack(&messagesAfterAppend)
         if let response = storageAppendResponse(ready.snapshot) { stepsOnAdvance.append(response) }
         if !ready.committedEntries.isEmpty {
             stepsOnAdvance.append(Message(applying: ready.committedEntries, by: id).applyResponse)

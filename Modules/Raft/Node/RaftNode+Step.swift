@@ -116,14 +116,21 @@ extension RaftNode {
         traceSent(message)
         let isDurableCampaign = message.type == .vote && config.votesWaitForDurability
         if message.type.waitsForDurability || isDurableCampaign {
-            messagesAfterAppend.append(message)
+            sendAfterAppend(message)
         } else {
             precondition(
                 message.to != id,
                 "message should not be self-addressed when sending \(message.type)"
             )
+            spare.messages.lend(to: &messages)
             messages.append(message)
         }
+    }
+
+    /// Queues a message that has to wait for the next write.
+    mutating func sendAfterAppend(_ message: consuming Message) {
+        spare.messages.lend(to: &messagesAfterAppend)
+        messagesAfterAppend.append(message)
     }
 
     /// Passes a message on to the leader.

@@ -30,6 +30,7 @@ public struct RaftNode: ~Copyable {
     let config: RaftConfig
     let sink: LogSink
     let traceHook: TraceHook?
+    let spare: SpareMemory
     package var log: RaftLogView
     package var tracker: ProgressTracker
     var generator: SplitMix64
@@ -60,7 +61,6 @@ public struct RaftNode: ~Copyable {
     var previousHardState = HardState()
     /// What `advance` steps, in sync mode.
     var stepsOnAdvance: [Message] = []
-    var responseBuffers = ResponseBuffers()
 
     /// Starts a replica from what its storage remembers.
     ///
@@ -68,12 +68,14 @@ public struct RaftNode: ~Copyable {
     ///   - config: must be valid.
     ///   - storage: the stable log, owned by whoever carries out the writes.
     ///   - seed: election timeouts depend on it; different replicas need different ones.
+    ///   - spare: may be shared with the other replicas of the same thread.
     ///   - log: receives etcd's log lines.
     ///   - trace: receives every step, for a check against a model.
     public init(
         config: RaftConfig,
         storage: any LogStorage,
         seed: UInt64,
+        spare: SpareMemory = SpareMemory(),
         log: LogHook? = nil,
         trace: TraceHook? = nil
     ) {
@@ -90,10 +92,12 @@ public struct RaftNode: ~Copyable {
         self.config = limits
         self.sink = LogSink(hook: log)
         self.traceHook = trace
+        self.spare = spare
         self.log = RaftLogView(
             storage: storage,
             applyingBytesMax: limits.maxCommittedBytesPerReady,
-            sink: sink
+            sink: sink,
+            spare: spare
         )
         self.tracker = ProgressTracker(
             inflightCountMax: config.maxInflightMessages,

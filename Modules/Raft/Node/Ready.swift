@@ -51,27 +51,3 @@ public struct Ready: Sendable {
         mustSync = false
     }
 }
-
-/// Arrays of responses that were handed out, to be filled again once their owner has let go.
-///
-/// An array that is still in use when its turn comes is left to its owner, and another one made.
-struct ResponseBuffers {
-    private static let count = 4
-    private static let capacityMax = 16
-    private var handedOut: [[Message]] = []
-    private var next = 0
-
-    /// Takes the collected responses and leaves an empty array.
-    mutating func handOut(_ responses: inout [Message]) -> [Message] {
-        let taken = responses
-        if taken.capacity > Self.capacityMax || handedOut.count < Self.count {
-            if taken.capacity <= Self.capacityMax { handedOut.append(taken) }
-            responses = []
-            return taken
-        }
-        swap(&handedOut[next], &responses)
-        next = (next + 1) % Self.count
-        responses.removeAll(keepingCapacity: true)
-        return taken
-    }
-}

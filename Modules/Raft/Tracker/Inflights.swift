@@ -2,8 +2,9 @@ import Model
 
 /// The appends that a peer has not answered, oldest first, limited by number and bytes.
 ///
-/// A ring that grows on demand: a group at rest keeps no memory for it.
-/// - Invariant: `count <= countMax`; `bytes` is the sum of what the ring holds.
+/// The oldest one is kept in place, and the others in a ring that grows on demand: most groups
+/// never need memory for it.
+/// - Invariant: `count <= countMax`; `bytes` is the sum of all that are unanswered.
 package struct Inflights: Sendable {
     private struct Sent {
         var last: LogIndex = 0
@@ -12,6 +13,7 @@ package struct Inflights: Sendable {
 
     private let countMax: Int
     private let bytesMax: Int
+    private var oldest = Sent()
     private var ring: [Sent] = []
     private var start = 0
     /// How many messages are unanswered.
@@ -31,20 +33,25 @@ package struct Inflights: Sendable {
     /// Notes a message by its last entry.
     package mutating func add(_ last: LogIndex, bytes: Int) {
         precondition(!isFull, "cannot add into a full window of \(count) messages")
-        if count == ring.count { grow() }
-        ring[(start + count) % ring.count] = Sent(last: last, bytes: bytes)
+        if count == 0 {
+            oldest = Sent(last: last, bytes: bytes)
+        } else {
+            if count - 1 == ring.count { grow() }
+            ring[(start + count - 1) % ring.count] = Sent(last: last, bytes: bytes)
+        }
         count += 1
         self.bytes += bytes
     }
 
     /// Forgets the messages whose last entry is at or below the acknowledged one.
     package mutating func free(upTo acknowledged: LogIndex) {
-        while count > 0, ring[start].last <= acknowledged {
-            bytes -= ring[start].bytes
-            start = (start + 1) % ring.count
+        while count > 0, oldest.last <= acknowledged {
+            bytes -= oldest.bytes
             count -= 1
+            guard count > 0 else { return }
+            oldest = ring[start]
+            start = (start + 1) % ring.count
         }
-        if count == 0 { start = 0 }
     }
 
     /// Forgets everything and gives the memory back.
@@ -55,12 +62,11 @@ package struct Inflights: Sendable {
         bytes = 0
     }
 
+    /// Makes a full ring larger.
     private mutating func grow() {
-        var larger: [Sent] = []
-        larger.reserveCapacity(min(max(ring.count * 2, 4), countMax))
-        for step in 0..<count { larger.append(ring[(start + step) % ring.count]) }
-        let missing = min(max(ring.count * 2, 4), countMax) - count
-        larger.append(contentsOf: repeatElement(Sent(), count: missing))
+        let size = min(max(ring.count * 2, 4), countMax)
+        var larger = [Sent](repeating: Sent(), count: size)
+        for step in ring.indices { larger[step] = ring[(start + step) % ring.count] }
         ring = larger
         start = 0
     }
