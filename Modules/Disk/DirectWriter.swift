@@ -1,13 +1,13 @@
 import Glibc
 import Synchronization
 
-/// Writes large amounts past the page cache, where file system and device allow it.
+/// Writes past the page cache, where file system and device allow it.
 ///
 /// A write through the page cache needs memory, which the kernel must find first, and a copy, which
 /// is written out later and delays the next sync. So whole blocks go straight to the device; the
 /// rest at both ends goes through the page cache as usual. The kernel keeps both consistent: it
 /// writes cached pages out before a direct write and drops them after it.
-/// - Thread: any; one bulk write at a time in the process.
+/// - Thread: any.
 /// - Source: open(2), NOTES on O_DIRECT.
 final class DirectWriter: Sendable {
     /// Positions and lengths are multiples of this, as is the buffer's address.
@@ -28,8 +28,12 @@ final class DirectWriter: Sendable {
         case unavailable
     }
 
-    /// Aligned memory that all files share: a writer has one thread.
-    private static let buffer = Mutex(AlignedBuffer(bytes: 1 << 20))
+    /// Aligned memory that no thread uses at the moment; all files share it.
+    ///
+    /// There are as many as threads have written at the same time, so none waits for another.
+    private static let spareBuffers = Mutex<[Buffer]>([])
+
+    private final class Buffer: Sendable { let memory = AlignedBuffer(bytes: 1 << 20) }
 
     private let state = Mutex(State.untried)
 
@@ -41,6 +45,11 @@ final class DirectWriter: Sendable {
 
     /// Whether a write of so many bytes is worth a call to the device.
     static func isBulk(_ bytes: Int) -> Bool { bytes >= bulkBytesMin }
+
+    /// Whether a write leaves nothing for the page cache at its ends.
+    static func isWholeBlocks(_ bytes: Int, at position: UInt64) -> Bool {
+        bytes > 0 && bytes.isMultiple(of: blockBytes) && position.isMultiple(of: UInt64(blockBytes))
+    }
 
     /// A descriptor of the same file that goes past the page cache; nil if there cannot be one.
     func descriptor(of file: Int32) -> Int32? {
@@ -81,29 +90,29 @@ final class DirectWriter: Sendable {
         at position: UInt64,
         by pwrite: KernelCalls.Write
     ) -> (done: Int, error: Int32) {
-        buffer.withLock { buffer in
-            var done = 0
-            while done < count {
-                let piece = min(count - done, buffer.bytes)
-                source.copy(piece, to: buffer.base)
-                var written = 0
-                while written < piece {
-                    let result = pwrite(
-                        descriptor,
-                        buffer.base + written,
-                        piece - written,
-                        off_t(position) + off_t(done + written)
-                    )
-                    if result < 0, errno == EINTR { continue }
-                    if result < 0 { return (done, errno) }
-                    // A short write that ends within a block cannot go on from there.
-                    if result == 0 || result % blockBytes != 0 { return (done, EINVAL) }
-                    written += result
-                }
-                done += piece
+        let buffer = spareBuffers.withLock { $0.popLast() } ?? Buffer()
+        defer { spareBuffers.withLock { $0.append(buffer) } }
+        var done = 0
+        while done < count {
+            let piece = min(count - done, buffer.memory.bytes)
+            source.copy(piece, to: buffer.memory.base)
+            var written = 0
+            while written < piece {
+                let result = pwrite(
+                    descriptor,
+                    buffer.memory.base + written,
+                    piece - written,
+                    off_t(position) + off_t(done + written)
+                )
+                if result < 0, errno == EINTR { continue }
+                if result < 0 { return (done, errno) }
+                // A short write that ends within a block cannot go on from there.
+                if result == 0 || result % blockBytes != 0 { return (done, EINVAL) }
+                written += result
             }
-            return (done, 0)
+            done += piece
         }
+        return (done, 0)
     }
 }
 
@@ -131,8 +140,8 @@ struct PartCursor {
     /// Copies the next `count` bytes, which must be there, and moves on.
     mutating func copy(_ count: Int, to target: UnsafeMutableRawPointer) {
         var done = 0
-        for piece in take(count) {
-            guard let base = piece.baseAddress else { continue }
+        pass(count) { piece in
+            guard let base = piece.baseAddress else { return }
             (target + done).copyMemory(from: base, byteCount: piece.count)
             done += piece.count
         }
@@ -141,14 +150,17 @@ struct PartCursor {
     /// The next `count` bytes, which must be there, as parts.
     mutating func take(_ count: Int) -> [UnsafeRawBufferPointer] {
         var taken: [UnsafeRawBufferPointer] = []
+        pass(count) { taken.append($0) }
+        return taken
+    }
+
+    private mutating func pass(_ count: Int, _ body: (UnsafeRawBufferPointer) -> Void) {
         var left = count
         while left > 0 {
             let rest = parts[part].count - offset
             let size = min(rest, left)
             if size > 0 {
-                taken.append(
-                    UnsafeRawBufferPointer(rebasing: parts[part][offset..<offset + size])
-                )
+                body(UnsafeRawBufferPointer(rebasing: parts[part][offset..<offset + size]))
             }
             left -= size
             offset += size
@@ -157,6 +169,5 @@ struct PartCursor {
                 offset = 0
             }
         }
-        return taken
     }
 }

@@ -127,6 +127,10 @@ public protocol OpenFile: AnyObject, Sendable {
     ///
     /// For bulk that may be read from the file soon after, but need not be.
     func writeBulk(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError)
+    /// Writes the parts like ``write(_:at:)``, but past the page cache wherever that costs less.
+    ///
+    /// For what is hardly ever read. It costs less for bulk, and for whole blocks.
+    func writeUncached(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError)
     /// Has the system begin to write out what was written to a stretch, while the caller goes on.
     ///
     /// It makes nothing durable and reports no failure; ``sync()`` only has less to do afterwards.
@@ -151,6 +155,14 @@ extension OpenFile {
 
     /// Writes through the page cache: the default for files that cannot do more.
     public func writeBulk(
+        _ parts: [UnsafeRawBufferPointer],
+        at position: UInt64
+    ) throws(DiskError) {
+        try write(parts, at: position)
+    }
+
+    /// Writes through the page cache: the default for files that cannot do more.
+    public func writeUncached(
         _ parts: [UnsafeRawBufferPointer],
         at position: UInt64
     ) throws(DiskError) {
@@ -194,7 +206,7 @@ extension OpenFile {
                 let count = Int(min(end - position, UInt64(buffer.count)))
                 let part = UnsafeRawBufferPointer(rebasing: buffer[..<count])
                 do throws(DiskError) {
-                    try write([part], at: position)
+                    try writeUncached([part], at: position)
                 } catch { failure = error }
                 position += UInt64(count)
             }

@@ -130,7 +130,18 @@ final class RealFile: OpenFile {
         at position: UInt64
     ) throws(DiskError) {
         let total = parts.reduce(0) { $0 + $1.count }
-        guard DirectWriter.isBulk(total), calls.isMemoryShort(),
+        guard DirectWriter.isBulk(total), calls.isMemoryShort() else {
+            return try write(parts, at: position)
+        }
+        try writeUncached(parts, at: position)
+    }
+
+    func writeUncached(
+        _ parts: [UnsafeRawBufferPointer],
+        at position: UInt64
+    ) throws(DiskError) {
+        let total = parts.reduce(0) { $0 + $1.count }
+        guard DirectWriter.isBulk(total) || DirectWriter.isWholeBlocks(total, at: position),
             let target = direct.descriptor(of: descriptor)
         else {
             return try write(parts, at: position)
@@ -155,8 +166,9 @@ final class RealFile: OpenFile {
         } else if code != 0 {
             throw DiskError(.write, path, code)
         }
-        _ = rest.take(done)
         let left = total - Int(start - position) - done
+        guard left > 0 else { return }
+        _ = rest.take(done)
         try write(rest.take(left), at: start + UInt64(done))
     }
 

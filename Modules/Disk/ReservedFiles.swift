@@ -110,6 +110,10 @@ private final class ReservedFile: OpenFile {
         try reserve.lend { () throws(DiskError) in try file.writeBulk(parts, at: position) }
     }
 
+    func writeUncached(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
+        try reserve.lend { () throws(DiskError) in try file.writeUncached(parts, at: position) }
+    }
+
     func writeOut(from start: UInt64, to end: UInt64?) { file.writeOut(from: start, to: end) }
 
     func allocate(from start: UInt64, to end: UInt64) throws(DiskError) {

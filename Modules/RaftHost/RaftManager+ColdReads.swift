@@ -129,6 +129,8 @@ extension Replica {
     ) {
         let bound = NIOLoopBound(completion, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
+        // Clients may read from a follower, too.
+        log.hasReaders = true
         directory.readBatches(id, from: from, below: below, maxBytes: bytesMax) { result in
             let found = result.map(look)
             loop.execute { bound.value(found) }

@@ -18,6 +18,7 @@ public final class Replica {
     /// Who leads, as this replica sees it.
     public internal(set) var leadership = Leadership.unknown {
         didSet {
+            log.hasReaders = leadership.isLeader
             guard leadership.isLeader != oldValue.isLeader else { return }
             manager.leaderCount += leadership.isLeader ? 1 : -1
         }

@@ -1,5 +1,6 @@
 import Model
 import Raft
+import Synchronization
 
 /// Entries that were read from disk for consensus and wait to be asked for again.
 struct FetchedRange {
@@ -33,6 +34,12 @@ extension GroupLog: LogStorage {
         guard index > start.index else { throw .compacted }
         guard index < end.index, let term = terms.term(at: index) else { throw .unavailable }
         return term
+    }
+
+    /// Whether clients read from this replica; if not, its batches do not fill the page cache.
+    public var hasReaders: Bool {
+        get { store.hasReaders.load(ordering: .relaxed) }
+        set { store.hasReaders.store(newValue, ordering: .relaxed) }
     }
 
     /// Whether an entry's payload is among those that have not left memory yet.

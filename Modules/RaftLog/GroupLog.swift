@@ -69,7 +69,7 @@ public final class GroupLog {
     var reading: [FetchedRange.Request] = []
     /// What ``PublishedBeginning/count`` was when the log looked for a new beginning of its own.
     private var beginningsSeen = UInt64.max
-    private let store: GroupStore
+    let store: GroupStore
     private var tails: TailCache
     private let link = TailLink()
     private let placement: EntryPlacement

@@ -27,7 +27,7 @@ extension GroupStore {
                 let path = SegmentPath.of(directory, segment.first, "log")
                 if writer.context.files.kind(of: path) == nil { try writer.reused.give(to: path) }
             }
-            writer.context.header = header(writer, before: written)
+            prepare(writer, after: written)
             let start = former?.end ?? segment.logBytes
             let (file, end) = try segment.writeAhead(&entries, at: start, writer.context)
             return WrittenAhead(

@@ -17,6 +17,8 @@ final class GroupStore: @unchecked Sendable {
     let beginning = PublishedBeginning()
     /// The durable commit index, which says where a segment may end.
     private let committed: Atomic<UInt64>
+    /// See ``GroupLog/hasReaders``.
+    let hasReaders = Atomic(true)
     let directory: String
     /// What was found damaged at any time, as the next start is to know it.
     let knownDamage = KnownDamage()
@@ -294,7 +296,7 @@ final class GroupStore: @unchecked Sendable {
             }
             let count = countFitting(entries, segment, writer, bytesMax: bytesMax - bytes)
             var run = entries.prefix(count)
-            writer.context.header = header(writer, before: pendingBefore)
+            prepare(writer, after: pendingBefore)
             do throws(DiskError) { try segment.append(&run, writer.context) } catch {
                 guard segment.isUnreadable(after: error) else { throw error }
                 // They go on in a new segment, as after a cut.
@@ -403,6 +405,12 @@ final class GroupStore: @unchecked Sendable {
             if entry.row.flags.contains(.endsSegment) { break }
         }
         return count
+    }
+
+    /// Tells the writer what it needs to write this group's entries after a place.
+    func prepare(_ writer: SegmentWriter, after place: LogPoint) {
+        writer.context.header = header(writer, before: place)
+        writer.context.hasReaders = hasReaders.load(ordering: .relaxed)
     }
 
     func header(_ writer: SegmentWriter, before: LogPoint) -> SegmentHeader {

@@ -83,7 +83,7 @@ extension LogWriter {
             directory: id
         )
         do throws(DiskError) {
-            try file.file.write(parts, at: position)
+            try file.file.writeUncached(parts, at: position)
             if let copy = secondSeal, copy >= position + UInt64(frame.bytes) {
                 // It would say that there is no frame here.
                 try file.file.writeZeros(from: copy, to: copy + UInt64(WALFormat.blockBytes))
@@ -165,7 +165,7 @@ extension LogWriter {
             position: position,
             directory: id
         )
-        try file.file.write(parts, at: position)
+        try file.file.writeUncached(parts, at: position)
     }
 
     // MARK: Files

@@ -223,7 +223,7 @@ final class Segment {
         let file = try open(&log, "log", upTo: end, context, stepMin: context.stepBytesMin)
         context.parts.removeAll(keepingCapacity: true)
         context.batches.collect(into: &context.parts)
-        try file.writeBulk(context.parts, at: position)
+        try context.writeParts(to: file, at: position)
         context.segmentBytes.add(context.batches.byteCount)
         return (file, end)
     }
@@ -267,11 +267,7 @@ final class Segment {
         at start: UInt64
     ) throws(DiskError) {
         do throws(DiskError) {
-            if context.keepsInMemory {
-                try file.write(context.parts, at: start)
-            } else {
-                try file.writeBulk(context.parts, at: start)
-            }
+            try context.writeParts(to: file, at: start)
         } catch {
             // During a start, batches may follow here that must stay: so nothing is emptied, only
             // overwritten.
@@ -418,6 +414,8 @@ final class SegmentContext {
     let segmentBytes: CounterMetric
     /// Whether batches stay in the page cache, and nobody waits for the disk.
     var keepsInMemory = false
+    /// Whether clients may soon read the batches from this replica.
+    var hasReaders = true
 
     init(files: any FileStore, options: RaftLogOptions, header: SegmentHeader) {
         self.files = files
@@ -426,5 +424,16 @@ final class SegmentContext {
         stepBytesMax = UInt64(options.segmentStepBytesMax)
         batches = PartsBuilder(copiedBytesMax: options.copiedPayloadBytesMax)
         segmentBytes = options.metrics.segmentBytes
+    }
+
+    /// Writes ``parts`` to a file of batches.
+    func writeParts(to file: any OpenFile, at position: UInt64) throws(DiskError) {
+        if keepsInMemory {
+            try file.write(parts, at: position)
+        } else if hasReaders {
+            try file.writeBulk(parts, at: position)
+        } else {
+            try file.writeUncached(parts, at: position)
+        }
     }
 }

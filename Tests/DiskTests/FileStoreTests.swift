@@ -109,8 +109,10 @@ import Testing
                 return Int(seed >> 33) % below
             }
             for round in 0..<60 {
-                let count = 1 + draw(round % 3 == 0 ? 1 << 20 : 9000)
-                let position = draw(model.count - count)
+                // Some are whole blocks, as the frames of a write-ahead log.
+                let unit = round % 5 == 0 ? 4096 : 1
+                let count = (1 + draw(round % 3 == 0 ? 1 << 20 : 9000) / unit) * unit
+                let position = draw(model.count - count) / unit * unit
                 let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ round) }
                 try bytes.withUnsafeBytes { all in
                     let cut = draw(count)
@@ -118,7 +120,11 @@ import Testing
                         UnsafeRawBufferPointer(rebasing: all[..<cut]),
                         UnsafeRawBufferPointer(rebasing: all[cut...]),
                     ]
-                    try file.writeBulk(parts, at: UInt64(position))
+                    if round % 2 == 0 {
+                        try file.writeBulk(parts, at: UInt64(position))
+                    } else {
+                        try file.writeUncached(parts, at: UInt64(position))
+                    }
                 }
                 // It changes nothing that anybody can read.
                 file.writeOut(from: UInt64(position), to: round % 2 == 0 ? nil : UInt64(4 << 20))

@@ -70,6 +70,22 @@ import Testing
         #expect(counts == [10, 10], "one message to each follower")
     }
 
+    @Test func `only a replica that clients read keeps its batches in the page cache`() throws {
+        let cluster = HostCluster()
+        try cluster.startGroup()
+        let leader = try #require(cluster.waitForLeader())
+        cluster.settle()
+        for host in cluster.hosts {
+            #expect(cluster.replica(host)?.log.hasReaders == (host === leader))
+        }
+        let follower = try #require(
+            cluster.hosts.first { $0 !== leader }.flatMap { cluster.replica($0) }
+        )
+        follower.readBatches(from: 0, below: 0, bytesMax: 1, { _ in }, completion: { _ in })
+        #expect(follower.log.hasReaders)
+        cluster.settle()
+    }
+
     @Test func `a steady proposal asks for no heap memory, nor does its answer`() throws {
         let cluster = HostCluster(hosts: 1)
         try cluster.startGroup()
