@@ -154,6 +154,9 @@ struct PartCursor {
         return taken
     }
 
+    /// Moves on by `count` bytes, which must be there.
+    mutating func skip(_ count: Int) { pass(count) { _ in } }
+
     private mutating func pass(_ count: Int, _ body: (UnsafeRawBufferPointer) -> Void) {
         var left = count
         while left > 0 {

@@ -168,7 +168,7 @@ final class RealFile: OpenFile {
         }
         let left = total - Int(start - position) - done
         guard left > 0 else { return }
-        _ = rest.take(done)
+        rest.skip(done)
         try write(rest.take(left), at: start + UInt64(done))
     }
 

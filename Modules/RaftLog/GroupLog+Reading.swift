@@ -91,6 +91,8 @@ extension GroupLog: LogStorage {
         _ entry: (LogIndex) -> Entry?
     ) -> [Entry] {
         var result: [Entry] = []
+        // A limit in bytes may end a long range early.
+        result.reserveCapacity(Int(min(to - from, 1024)))
         var bytes = 0
         var index = from
         while index < to, let next = entry(index) {

@@ -36,6 +36,8 @@ final class GroupStore: @unchecked Sendable {
     private(set) var isEnded = false
     /// Where the group stands among those that the next frame repeats, if it is one of them.
     var repeatedPlace = 0
+    /// How many of its last frames in a row brought enough for references.
+    var largeFrameCount = 0
     /// Entries that recovery could not give back whole.
     var damagedEntries: [DamagedEntry] = []
     /// Whether recovery has missed files with batches, or parts of them: what they held is not
@@ -388,21 +390,22 @@ final class GroupStore: @unchecked Sendable {
         var bytes = segment.logBytes
         var (count, taken) = (0, 0)
         let commit = commit
-        let first = entries.first
+        let chosen = entries.first?.place
         for place in entries.indices {
-            let entry = entries[place]
-            if entry.row.flags.contains(.lost) != segment.isLost { break }
-            if entry.place != first?.place { break }
+            // Not by way of the entry: that would count the owners of its payload.
+            let row = entries[place].row
+            if row.flags.contains(.lost) != segment.isLost { break }
+            if entries[place].place != chosen { break }
             if bytes >= writer.segmentBytesMax, count > 0, segment.last + UInt64(count) <= commit,
-                entry.place == nil
+                chosen == nil
             {
                 break
             }
             if taken >= bytesMax { break }
-            taken += FrameBuilder.bytes(of: entry)
-            bytes += UInt64(entry.row.length)
+            taken += FrameBuilder.bytes(of: entries[place])
+            bytes += UInt64(row.length)
             count += 1
-            if entry.row.flags.contains(.endsSegment) { break }
+            if row.flags.contains(.endsSegment) { break }
         }
         return count
     }

@@ -7,6 +7,8 @@ import Synchronization
 struct ReferencedBatches {
     /// Those that bring enough for that.
     var groups: Set<RaftGroupID> = []
+    /// Those that bring enough, and have not done so often enough: see `isTooEarlyToRefer`.
+    var putOff: Set<RaftGroupID> = []
     /// What was written of each so far.
     var written: [RaftGroupID: WrittenAhead] = [:]
     /// How many bytes were written so.
@@ -61,10 +63,19 @@ extension LogWriter {
         of store: GroupStore,
         limit: Int
     ) throws(DiskError) -> [LoggedEntry]? {
-        guard references.groups.contains(write.group), start < write.entries.count else {
+        guard start < write.entries.count else { return nil }
+        guard references.groups.contains(write.group) else {
+            if store.largeFrameCount > 0, !references.putOff.contains(write.group) {
+                store.largeFrameCount = 0
+            }
             return nil
         }
         let former = references.written[write.group]
+        if former == nil, isTooEarlyToRefer(store) {
+            references.groups.remove(write.group)
+            references.putOff.insert(write.group)
+            return nil
+        }
         guard mayRefer(to: write, from: start, of: store, after: former) else {
             references.groups.remove(write.group)
             return nil
@@ -96,6 +107,22 @@ extension LogWriter {
         }
         return Array(entries)
     }
+
+    /// Counts a frame to which a group brings much; whether its batches go into the frame all the
+    /// same.
+    ///
+    /// Before the first reference, all that waits for the group's segment has to be written, and
+    /// every group waits for that. A short burst is not worth it.
+    private func isTooEarlyToRefer(_ store: GroupStore) -> Bool {
+        store.largeFrameCount += 1
+        guard store.largeFrameCount <= Self.burstFramesMax else { return false }
+        return withSegments { store.pendingBytes } > Self.burstBytesMax
+    }
+
+    /// So many large frames in a row are a burst.
+    private static let burstFramesMax = 3
+    /// No more than this is written to a segment for the sake of a burst; bytes.
+    private static let burstBytesMax = 1 << 20
 
     /// Whether a write's entries follow everything that their group has in segments.
     ///

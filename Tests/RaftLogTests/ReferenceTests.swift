@@ -62,6 +62,27 @@ import Testing
         }
     }
 
+    @Test func `a short burst does not wait until much is written to its segment`() throws {
+        var options = RaftLogOptions()
+        (options.walFileBytes, options.walFilesMax) = (4 << 20, 2)
+        (options.referencedBytesMin, options.delaysSegments) = (100_000, true)
+        let harness = try Harness(options: options)
+        let log = try harness.create(1001)
+        func isReferred(bytes: Int) throws -> Bool {
+            let before = harness.directory.writer.position
+            try harness.append(log, term: 1, [makeBatch(bytes: bytes)])
+            return harness.directory.writer.position - before < UInt64(bytes)
+        }
+        for _ in 0..<15 { #expect(try !isReferred(bytes: 90_000)) }
+        for _ in 0..<3 { #expect(try !isReferred(bytes: 100_000)) }
+        #expect(try !isReferred(bytes: 1000), "it ends the burst")
+        for _ in 0..<3 { #expect(try !isReferred(bytes: 100_000)) }
+        for _ in 0..<2 { #expect(try isReferred(bytes: 100_000)) }
+        harness.files.restart(after: .everythingUnsynced)
+        let again = try Harness(harness.files, options: options)
+        #expect(try again.readAll(#require(again.groups[1001])).count == 24)
+    }
+
     @Test func `what is cut off and replaced is not found again`() throws {
         let harness = try Harness(options: Self.options)
         let log = try harness.create(1001)

@@ -127,7 +127,7 @@ extension UnstableLog {
         let from = new.index(at: place)
         if from != end { cut(from: from) }
         spare.entries.lend(to: &entries)
-        for place in place..<new.count { entries.append(new[place]) }
+        new.append(from: place, to: &entries)
     }
 
     private mutating func cut(from index: LogIndex) {

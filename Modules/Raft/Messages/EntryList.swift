@@ -49,6 +49,15 @@ public struct EntryList: Sendable {
     mutating func append(_ entries: ArraySlice<Entry>) {
         for entry in entries { append(entry) }
     }
+
+    /// Adds the entries from a place on to an array.
+    func append(from place: Int, to array: inout [Entry]) {
+        if let many {
+            array.append(contentsOf: many[place...])
+        } else if place < count {
+            array.append(one)
+        }
+    }
 }
 
 extension EntryList: RandomAccessCollection, MutableCollection {
@@ -128,10 +137,10 @@ extension EntryList {
     var sizeBytes: Int { payloadBytes + count * Entry.overheadBytes }
 
     /// The sum of the payloads alone.
-    var payloadBytes: Int {
+    public var payloadBytes: Int {
         guard let many else { return one.payload.count }
         var total = 0
-        for entry in many { total += entry.payload.count }
+        for place in many.indices { total += many[place].payload.count }
         return total
     }
 }

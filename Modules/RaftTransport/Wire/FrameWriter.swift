@@ -194,10 +194,8 @@ struct FrameWriter {
 
     /// No record of the message is longer.
     private static func sizeBound(of message: Message) -> Int {
-        var size = recordBytesMax
-        for entry in message.entries {
-            size += 1 + 2 * RecordWriter.varintBytesMax + entry.payload.count
-        }
+        var size = recordBytesMax + message.entries.payloadBytes
+        size += message.entries.count * (1 + 2 * RecordWriter.varintBytesMax)
         if let snapshot = message.snapshot {
             let members = snapshot.metadata.confState
             let nodes =
