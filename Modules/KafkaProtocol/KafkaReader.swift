@@ -104,10 +104,33 @@ public struct KafkaReader {
     }
 
     private mutating func readText(_ length: Int) throws(KafkaCodecError) -> String {
-        guard let text = try? buffer.readUTF8ValidatedString(length: length) else {
-            throw .badText
-        }
+        guard let text = try? buffer.readUTF8ValidatedString(length: length),
+            Self.hasFewMarks(text)
+        else { throw .badText }
         return text
+    }
+
+    /// How many combining marks may follow each other.
+    ///
+    /// Swift sorts them whenever a text is hashed or compared, which takes a second for 32,000 of
+    /// them and hours for a few million. No language needs more than this.
+    /// - Source: Unicode Standard Annex 15, section 13: Stream-Safe Text Format.
+    private static let marksInRowMax = 30
+
+    private static func hasFewMarks(_ text: String) -> Bool {
+        // A mark takes two bytes at least.
+        guard text.utf8.count > 2 * marksInRowMax else { return true }
+        var count = 0
+        for scalar in text.unicodeScalars {
+            // Some marks have no class of their own, and consist of others that have one.
+            let isMark =
+                !scalar.isASCII
+                && (scalar.properties.canonicalCombiningClass != .notReordered
+                    || scalar.properties.generalCategory == .nonspacingMark)
+            count = isMark ? count + 1 : 0
+            if count > marksInRowMax { return false }
+        }
+        return true
     }
 
     /// Reads text that may be null, and that is probably the same as another one.

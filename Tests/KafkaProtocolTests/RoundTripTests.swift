@@ -199,6 +199,21 @@ import Testing
         #expect(throws: KafkaCodecError.badText) { try reader.readString(flexible: false) }
     }
 
+    @Test(arguments: ["\u{301}", "\u{316}", "\u{F73}"])
+    func `text with a long row of combining marks is refused`(mark: String) throws {
+        func read(_ text: String) throws -> String {
+            var writer = KafkaWriter()
+            writer.writeString(text, flexible: true)
+            var reader = KafkaReader(writer.buffer)
+            return try reader.readString(flexible: true)
+        }
+        let longest = "a" + String(repeating: mark, count: 30)
+        for text in [longest + longest, String(repeating: "队列", count: 100)] {
+            #expect(try read(text) == text)
+        }
+        #expect(throws: KafkaCodecError.badText) { try read(longest + mark) }
+    }
+
     @Test func `text that is likely is read like any other`() throws {
         for flexible in [false, true] {
             var writer = KafkaWriter()

@@ -177,7 +177,10 @@ extension ClassicGroup {
             guard let named = subscribedTopics(member.metadata(for: protocolName)) else {
                 return nil
             }
-            for name in named { topics.insert(String(decoding: name, as: UTF8.self)) }
+            // No topic has a name that is not ASCII, and to hash one can take very long.
+            for name in named where name.allSatisfy({ $0 < 0x80 }) {
+                topics.insert(String(decoding: name, as: UTF8.self))
+            }
         }
         return topics
     }
