@@ -47,9 +47,10 @@ extension ShareLeader {
                         && table.groups[group]?.runs.contains(where: \.isDead) == false
                 }.map(\.0)
             }
-            // A group that exists may still come back: only one of them loses its offsets.
+            // A group that exists may still come back: only one of them loses its offsets, and none
+            // while invented names have places.
             let unknown = found(.unknown)
-            let freed = unknown.isEmpty ? Array(found(.abandoned).prefix(1)) : unknown
+            let freed = standings.contains(.unknown) ? unknown : Array(found(.abandoned).prefix(1))
             for group in freed { write(.remove, of: group) { _ in } }
             guard hasRoomForGroup, let partition else {
                 search.notBefore = service.now.uptime + Self.searchPause

@@ -73,8 +73,11 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
-    @Test func `a group that fetches while its coordinator is asked keeps its place`() async throws
-    {
+    /// A real group that is abandoned does not pay for that.
+    @Test(arguments: [ShareGroupStanding.unknown, .abandoned])
+    func `a group that fetches while its coordinator is asked keeps its place`(
+        old: ShareGroupStanding
+    ) async throws {
         let (broker, _) = try await start()
         let member = try await ShareMember("1", broker)
         for group in ["new", "old"] { try await fetch(as: group, member) }
@@ -89,11 +92,12 @@ extension ShareServingTests {
                     isExact: true
                 )
                 leader.acquire(for: wish, isFirst: true, decided: { _ in }, completion: { _ in })
-                answer(groups.map { _ in .unknown })
+                answer(groups.map { $0 == "old" ? old : .unknown })
             }
             _ = leader.makeRoom()
             leader.service.askCoordinators = nil
-            #expect(Array(leader.table.groups.keys) == ["new"])
+            let kept = old == .unknown ? ["new"] : ["new", "old"]
+            #expect(leader.table.groups.keys.sorted() == kept)
         }
         try await broker.stop()
     }
