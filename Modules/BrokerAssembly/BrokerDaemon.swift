@@ -138,9 +138,10 @@ public final class BrokerDaemon: Sendable {
     func logOptions(_ options: inout RaftLogOptions) {
         let count = settings.dataDirectories.count
         options.delaysSegments = true
-        // Two for each partition that was written to since the last checkpoint, and as many while
-        // that one syncs those before; most are clients'.
-        let filesMax = min(max(64, ProcessLimits.openFilesMax() / 8), 32 << 10)
+        // Two count for each partition that was written to since the last checkpoint. It may have a
+        // third for direct writes, and as many again while a checkpoint syncs those before. Most
+        // descriptors are for clients.
+        let filesMax = min(max(64, ProcessLimits.openFilesMax() / 12), 32 << 10)
         options.dirtyFilesMax = max(64, filesMax / count)
         options.openFilesMax = max(32, options.openFilesMax / count)
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)

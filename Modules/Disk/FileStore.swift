@@ -196,6 +196,17 @@ extension OpenFile {
         if let failure { throw failure }
     }
 
+    /// Writes bytes from a position on, past the page cache wherever that costs less.
+    public func writeUncached(_ bytes: [UInt8], at position: UInt64) throws(DiskError) {
+        var failure: DiskError?
+        bytes.withUnsafeBytes { buffer in
+            do throws(DiskError) {
+                try writeUncached([buffer], at: position)
+            } catch { failure = error }
+        }
+        if let failure { throw failure }
+    }
+
     /// Writes zeros, so that the blocks exist and a later overwrite changes no metadata.
     public func writeZeros(from start: UInt64, to end: UInt64) throws(DiskError) {
         let zeros = [UInt8](repeating: 0, count: Int(min(end - min(start, end), 1 << 20)))

@@ -160,11 +160,14 @@ final class FrameBuilder {
     }
 
     /// Seals the frame for its place and returns the parts to write; valid until `reset`.
+    ///
+    /// - Parameter clearsNextBlock: whether a block of zeros follows the frame.
     func finish(
         file: UInt64,
         frame: UInt64,
         position: UInt64,
-        directory: DirectoryID
+        directory: DirectoryID,
+        clearsNextBlock: Bool = false
     ) -> [UnsafeRawBufferPointer] {
         let headerBytes = WALFormat.frameHeaderBytes
         var header = FrameHeader(
@@ -190,6 +193,7 @@ final class FrameBuilder {
         if repeats.count > 0 { parts.append(repeated) }
         let rest = header.bytes - records.count - payloads.byteCount - repeats.count
         if rest > 0 { parts.append(UnsafeRawBufferPointer(rebasing: zeros[..<rest])) }
+        if clearsNextBlock { parts.append(UnsafeRawBufferPointer(zeros)) }
         return parts
     }
 }

@@ -76,16 +76,19 @@ extension LogWriter {
     /// Writes the frame and makes it durable; false when there is no room for it.
     private func write(to file: WALFile) throws(DiskError) -> Bool {
         try syncReferences()
+        // The copy of the empty frame would say that there is no frame here. Usually it stands
+        // right behind this one, and the same write clears it.
+        let end = position + UInt64(frame.bytes)
         let parts = frame.finish(
             file: file.sequence,
             frame: nextFrame,
             position: position,
-            directory: id
+            directory: id,
+            clearsNextBlock: secondSeal == end
         )
         do throws(DiskError) {
             try file.file.writeUncached(parts, at: position)
-            if let copy = secondSeal, copy >= position + UInt64(frame.bytes) {
-                // It would say that there is no frame here.
+            if let copy = secondSeal, copy > end {
                 try file.file.writeZeros(from: copy, to: copy + UInt64(WALFormat.blockBytes))
             }
         } catch {
@@ -134,12 +137,15 @@ extension LogWriter {
         frame.add(repeated, bytesMax: max(left / 2, WALFormat.blockBytes))
         defer { frame.reset() }
         let second = position + UInt64(frame.bytes)
-        do throws(DiskError) {
-            try writeSeal(to: file, at: position)
-            (hasSeal, quietLooks) = (true, 0)
-            guard 2 * frame.bytes <= left else { return }
+        var bytes = seal(in: file, at: position)
+        if 2 * frame.bytes <= left {
             secondSeal = second
-            try writeSeal(to: file, at: second)
+            bytes += seal(in: file, at: second)
+        }
+        do throws(DiskError) {
+            // One write for both: the next frame may have to wait for it.
+            try file.file.writeUncached(bytes, at: position)
+            (hasSeal, quietLooks) = (true, 0)
         } catch {
             guard error.isOutOfRoom else { throw error }
         }
@@ -158,14 +164,15 @@ extension LogWriter {
         backgroundStep { () throws(DiskError) in try file.sync() }
     }
 
-    private func writeSeal(to file: WALFile, at position: UInt64) throws(DiskError) {
+    /// The empty frame as it stands at a position.
+    private func seal(in file: WALFile, at position: UInt64) -> [UInt8] {
         let parts = frame.finish(
             file: file.sequence,
             frame: nextFrame,
             position: position,
             directory: id
         )
-        try file.file.writeUncached(parts, at: position)
+        return parts.reduce(into: []) { $0.append(contentsOf: $1) }
     }
 
     // MARK: Files

@@ -426,11 +426,16 @@ final class SegmentContext {
         segmentBytes = options.metrics.segmentBytes
     }
 
+    /// The smallest write that goes past the page cache, and so waits for the disk; bytes.
+    ///
+    /// Smaller ones, one after the other, would leave a disk with a high latency idle.
+    private static let uncachedBytesMin = 512 << 10
+
     /// Writes ``parts`` to a file of batches.
     func writeParts(to file: any OpenFile, at position: UInt64) throws(DiskError) {
         if keepsInMemory {
             try file.write(parts, at: position)
-        } else if hasReaders {
+        } else if hasReaders || batches.byteCount < Self.uncachedBytesMin {
             try file.writeBulk(parts, at: position)
         } else {
             try file.writeUncached(parts, at: position)
