@@ -140,17 +140,21 @@ struct MemoryInode {
     mutating func sync() -> LostWrite? {
         let later = dirty
         keepDirty()
-        guard let lost else { return nil }
+        guard var lost else { return nil }
         // A write that failed is not among them.
         let after = later.dropFirst(lost.place)
-        self.lost?.place = 0
-        if after.contains(where: { $0.overlaps(lost.range) })
-            || current.count < lost.range.upperBound
-        {
+        let again = after.filter { $0.overlaps(lost.range) }.map(\.lowerBound).min()
+        let count = (again ?? lost.range.upperBound) - lost.range.lowerBound
+        guard count > 0, current.count >= lost.range.upperBound else {
             // It was written again, or cut off.
             self.lost = nil
             return nil
         }
+        // If only its end was written again, its beginning is still lost.
+        lost.range = lost.range.prefix(count)
+        (lost.old, lost.new) = (Array(lost.old[..<count]), Array(lost.new[..<count]))
+        lost.place = 0
+        self.lost = lost
         guard !lost.waits || after.contains(where: { $0.lowerBound > lost.range.lowerBound }) else {
             return nil
         }

@@ -75,7 +75,8 @@ public enum ApiKey: Int16, Sendable, CaseIterable {
 /// Which versions of the APIs Martlet speaks: Kafka 4.0's row, less what is absent.
 ///
 /// - Invariant: one coherent release, since clients infer features from the row as a whole.
-///   ListConfigResources alone goes one further, since 4.0's lists only what Martlet has not.
+///   ListConfigResources goes one further, since 4.0's lists only what Martlet has not. The APIs of
+///   share groups are those of Kafka 4.2.
 /// - Source: the ranges that a Kafka 4.0 broker answers.
 public enum KafkaVersions {
     /// The first number that is no Kafka broker's.

@@ -6,7 +6,8 @@ import Telemetry
 ///   have a cache of their own.
 /// - Invariant: payloads above a group's applied index are never dropped, unless the group has to
 ///   read the next one from disk anyway; of the others, those of the group that appended least
-///   recently go first, roughly, or that was asked for room least recently and had to keep what it has.
+///   recently go first, or that was asked for room least recently and had to keep what it has.
+///   That order is kept only roughly.
 final class TailCache: @unchecked Sendable {
     // `@unchecked Sendable`: the directory carries it between threads, but only `GroupLog`s touch
     // it, and all that get the same cache belong to one event loop.

@@ -128,8 +128,8 @@ import Testing
         for _ in 0..<2 {
             harness.directory.settle()
             harness.run()
-            // The empty frame and its copy.
-            #expect(writeCount() == before + 6)
+            // The empty frame and its copy are one write.
+            #expect(writeCount() == before + 5)
         }
         #expect(harness.directory.writer.hasSeal)
     }

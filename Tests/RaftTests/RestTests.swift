@@ -284,14 +284,14 @@ import Testing
         #expect(rest(cluster, 1) == nil)
     }
 
-    @Test func `a replica that rests keeps no memory for its next round`() throws {
+    @Test func `a replica with nothing to do has given back the lists that it borrowed`() throws {
         let cluster = quietCluster()
         try cluster.propose(1, "a")
         cluster.settle()
         for id in Self.ids {
-            let kept = [cluster[id].messages.capacity, cluster[id].log.unstable.entries.capacity]
-            #expect(kept.contains { $0 > 0 })
-            cluster[id].releaseSpareMemory()
+            var spare: [Entry] = []
+            cluster[id].spare.entries.lend(to: &spare)
+            #expect(spare.capacity > 0)
             #expect(cluster[id].messages.capacity == 0)
             #expect(cluster[id].messagesAfterAppend.capacity == 0)
             #expect(cluster[id].log.unstable.entries.capacity == 0)
