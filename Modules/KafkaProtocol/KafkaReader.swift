@@ -12,6 +12,10 @@ public struct KafkaReader {
     ///
     /// Who sets it limits the work: beyond it, reading ends with ``KafkaCodecError/tooManyItems``.
     public var itemsLeft = Int.max
+    /// How many more bytes that are not ASCII the texts of more than 60 bytes may have together.
+    ///
+    /// To hash or compare such text takes a hundred times as long.
+    public var nonASCIIBytesLeft = Int.max
 
     /// Reads from the buffer's readable bytes.
     public init(_ buffer: ByteBuffer) { self.buffer = buffer }
@@ -105,7 +109,7 @@ public struct KafkaReader {
 
     private mutating func readText(_ length: Int) throws(KafkaCodecError) -> String {
         guard let text = try? buffer.readUTF8ValidatedString(length: length),
-            Self.hasFewMarks(text)
+            isCheapToCompare(text)
         else { throw .badText }
         return text
     }
@@ -117,18 +121,19 @@ public struct KafkaReader {
     /// - Source: Unicode Standard Annex 15, section 13: Stream-Safe Text Format.
     private static let marksInRowMax = 30
 
-    private static func hasFewMarks(_ text: String) -> Bool {
+    private mutating func isCheapToCompare(_ text: String) -> Bool {
         // A mark takes two bytes at least.
-        guard text.utf8.count > 2 * marksInRowMax else { return true }
+        guard text.utf8.count > 2 * Self.marksInRowMax else { return true }
         var count = 0
         for scalar in text.unicodeScalars {
+            if !scalar.isASCII { nonASCIIBytesLeft -= UTF8.width(scalar) }
             // Some marks have no class of their own, and consist of others that have one.
             let isMark =
                 !scalar.isASCII
                 && (scalar.properties.canonicalCombiningClass != .notReordered
                     || scalar.properties.generalCategory == .nonspacingMark)
             count = isMark ? count + 1 : 0
-            if count > marksInRowMax { return false }
+            if count > Self.marksInRowMax || nonASCIIBytesLeft < 0 { return false }
         }
         return true
     }

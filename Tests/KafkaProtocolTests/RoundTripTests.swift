@@ -214,6 +214,20 @@ import Testing
         #expect(throws: KafkaCodecError.badText) { try read(longest + mark) }
     }
 
+    @Test func `long texts share a limit for what is not ASCII`() throws {
+        let (foreign, plain) = (
+            String(repeating: "é", count: 50), String(repeating: "e", count: 500)
+        )
+        var writer = KafkaWriter()
+        for text in [foreign, foreign, plain, foreign] { writer.writeString(text, flexible: true) }
+        var reader = KafkaReader(writer.buffer)
+        reader.nonASCIIBytesLeft = 200
+        for text in [foreign, foreign, plain] {
+            #expect(try reader.readString(flexible: true) == text)
+        }
+        #expect(throws: KafkaCodecError.badText) { try reader.readString(flexible: true) }
+    }
+
     @Test func `text that is likely is read like any other`() throws {
         for flexible in [false, true] {
             var writer = KafkaWriter()

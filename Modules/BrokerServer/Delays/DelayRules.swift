@@ -273,6 +273,8 @@ extension DelayRules {
     }
 
     private static func milliseconds(_ text: String) -> Int64? {
+        // To compare a long text that is not ASCII can take minutes.
+        guard text.utf8.count <= 16 else { return nil }
         let digits = text.prefix { $0.isASCII && $0.isNumber }
         guard digits.count <= 11, let number = Int64(digits) else { return nil }
         switch text.dropFirst(digits.count) {
@@ -297,9 +299,9 @@ extension DelayRules {
         }
         let reason = Self.line(record.headers.text(of: MartletHeader.retry) ?? "")
         let told = record.headers.last { $0.isNamed(MartletHeader.retryHistory) }?.value ?? []
-        let before = String(decoding: told.suffix(Self.historyBytesMax), as: UTF8.self)
-        let history = before.split(separator: "\n").suffix(Self.historyLinesMax - 1).map {
-            Self.line($0, bytesMax: Self.reasonBytesMax + 24)
+        let before = told.suffix(Self.historyBytesMax).split(separator: UInt8(ascii: "\n"))
+        let history = before.suffix(Self.historyLinesMax - 1).map {
+            Self.line(String(decoding: $0, as: UTF8.self), bytesMax: Self.reasonBytesMax + 24)
         }
         let isDead = deliveries > retryMax
         let written = [

@@ -271,7 +271,7 @@ extension KafkaConnection {
 
     private func dispatch(_ frame: ByteBuffer) {
         requestStart = nil
-        var reader = KafkaReader(frame)
+        var reader = KafkaReader(request: frame)
         do {
             let rawKey = try reader.readInteger(as: Int16.self)
             let version = try reader.readInteger(as: Int16.self)

@@ -189,3 +189,11 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         }
     }
 }
+
+extension KafkaReader {
+    /// Reads what a client has sent, whose texts must not hold up the event loop.
+    init(request bytes: ByteBuffer) {
+        self.init(bytes)
+        nonASCIIBytesLeft = 128 << 10
+    }
+}

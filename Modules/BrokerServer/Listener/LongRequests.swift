@@ -196,7 +196,7 @@ final class LongRequest {
         }
         var part = request
         part.part = (self, next)
-        var reader = KafkaReader(parts[next])
+        var reader = KafkaReader(request: parts[next])
         reader.itemsLeft = LongRequests.partItemsMax
         parts[next] = ByteBuffer()
         next += 1

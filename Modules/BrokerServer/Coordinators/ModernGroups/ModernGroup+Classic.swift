@@ -267,7 +267,7 @@ extension ModernGroup {
 
 /// A message of consumers behind its version; newer versions only add fields at the end.
 private func consumerMessage<Message: KafkaMessage>(_ bytes: [UInt8]) -> Message? {
-    var reader = KafkaReader(ByteBuffer(bytes: bytes))
+    var reader = KafkaReader(request: ByteBuffer(bytes: bytes))
     reader.itemsLeft = LongRequests.partItemsMax
     guard let version = try? reader.readInteger(as: Int16.self), version >= 0 else { return nil }
     return try? Message(reading: &reader, version: min(version, Message.versions.upperBound))
