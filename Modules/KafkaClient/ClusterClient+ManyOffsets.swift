@@ -37,12 +37,21 @@ extension ClusterClient {
         return found
     }
 
+    /// Asks the leaders of many partitions where their first open transaction begins, or where
+    /// they end if they have none.
+    ///
+    /// - Returns: what is known; a partition whose leader does not answer is left out.
+    public func lastStableOffsets(of partitions: [PartitionName]) async -> [PartitionName: Int64] {
+        await askLeaders(of: partitions, at: -1, readsCommitted: true)
+    }
+
     private static let looksMax = 3
 
     /// Asks each leader once, all at the same time.
     private func askLeaders(
         of partitions: [PartitionName],
-        at timestamp: Int64
+        at timestamp: Int64,
+        readsCommitted: Bool = false
     ) async -> [PartitionName: Int64] {
         let leaders: [Address: [PartitionName]] = await onLoop { core, done in
             var leaders: [Address: [PartitionName]] = [:]
@@ -53,7 +62,15 @@ extension ClusterClient {
         }
         return await withTaskGroup(of: [PartitionName: Int64].self) { group in
             for (address, led) in leaders {
-                group.addTask { (try? await self.ask(address, led, at: timestamp)) ?? [:] }
+                group.addTask {
+                    (try? await self.ask(
+                        address,
+                        led,
+                        at: timestamp,
+                        readsCommitted: readsCommitted
+                    ))
+                        ?? [:]
+                }
             }
             var found: [PartitionName: Int64] = [:]
             for await answer in group { found.merge(answer) { $1 } }

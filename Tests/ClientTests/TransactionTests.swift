@@ -5,14 +5,15 @@ import Testing
 private struct TransactionScript {
     let name: String
 
-    func play(_ scenario: String, _ options: String...) async throws {
+    /// - Parameter paths: follow the options, and are no part of the topic's name.
+    func play(_ scenario: String, _ options: String..., paths: [String] = []) async throws {
         let cluster = try #require(ClusterInUse.current)
         let folder = "/" + #filePath.split(separator: "/").dropLast().joined(separator: "/")
         let topic = (["transactions", name, scenario] + options).joined(separator: "-")
         let result = try await runCommand(
             Places.python,
             ["\(folder)/scripts/transactions_\(name).py", scenario, cluster.bootstrap, topic]
-                + options,
+                + options + paths,
             in: cluster.directory
         )
         #expect(result.isSuccess, "\(result.report)")
@@ -33,6 +34,11 @@ extension ClientTests {
         ])
         func `librdkafka finds what it is used to`(scenario: String) async throws {
             try await TransactionScript(name: "confluent").play(scenario)
+        }
+
+        @Test func `a backup does not wait for a transaction that stays open`() async throws {
+            let tools = Places.product("martlet")
+            try await TransactionScript(name: "confluent").play("backup", paths: [tools])
         }
 
         @Test(arguments: ["context", "misuse", "fencing", "timeout", "offsets"])

@@ -16,7 +16,8 @@ struct BackUp: ToolCommand {
             Everything is copied that is there when the backup begins; the topics stay in use. \
             Records of transactions that were aborted are left out. So are messages that still \
             wait (delayed ones, retries, half messages) and how far share groups are: the backup \
-            names the topics and groups that this concerns.
+            names the topics and groups that this concerns. If a transaction stays open for 5 \
+            seconds, its partitions are copied up to its first record, and the backup says so.
 
             Run it again with the same folder to add what has come since. An interrupted run is \
             continued in the same way: complete files stay. Until a run has \

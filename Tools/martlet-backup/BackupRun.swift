@@ -20,6 +20,9 @@ final class BackupRun: Sendable {
     /// How many partitions are read at once; each has a file open.
     private static let partitionsAtOnce = 32
 
+    /// How long transactions have to end that are open when the backup begins.
+    private static let transactionPatience = Duration.seconds(5)
+
     private let client: ClusterClient
     private let folder: BackupFolder
     private let state: Mutex<State>
@@ -52,7 +55,7 @@ final class BackupRun: Sendable {
             topic.partitions.map { PartitionName(topic.name, $0.id) }
         }
         let starts = try await client.everyOffset(of: partitions, at: .earliest)
-        let ends = try await client.everyOffset(of: partitions, at: .latest)
+        let ends = try await ends(of: partitions, from: starts)
         let settings = try await client.ownConfigs(ofTopics: topics.map(\.name))
         var manifest = state.withLock { $0.manifest }
         let id = cluster.clusterID ?? ""
@@ -78,6 +81,31 @@ final class BackupRun: Sendable {
             $0.manifest = manifest
             $0.topics = Set(topics.map(\.name))
         }
+    }
+
+    /// Up to where partitions are copied: their present ends, unless a transaction stays open.
+    private func ends(
+        of partitions: [PartitionName],
+        from starts: [PartitionName: Int64]
+    ) async throws -> [PartitionName: Int64] {
+        var ends = try await client.everyOffset(of: partitions, at: .latest)
+        let deadline = ContinuousClock.now + Self.transactionPatience
+        var open = await client.lastStableOffsets(of: partitions).filter { $1 < ends[$0] ?? 0 }
+        while !open.isEmpty, .now < deadline {
+            try await Task.sleep(for: .milliseconds(100))
+            open.merge(await client.lastStableOffsets(of: Array(open.keys))) { $1 }
+            open = open.filter { $1 < ends[$0] ?? 0 }
+        }
+        for name in partitions {
+            guard let stable = open[name] else { continue }
+            let end = max(stable, starts[name] ?? 0)
+            ends[name] = end
+            Terminal.say(
+                "martlet backup: \(name) is copied up to offset \(end), because a transaction is "
+                    + "open there; see `martlet txn list`. The next backup adds the rest"
+            )
+        }
+        return ends
     }
 
     /// What the backup has of a topic; nothing yet for a new one.

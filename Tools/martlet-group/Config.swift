@@ -70,7 +70,10 @@ struct Config: ToolCommand {
             }
             var table = TextTable(["key", "value", ""])
             for config in configs {
-                table.add([config.name, config.value ?? "-", config.isDefault ? "default" : "set"])
+                // Unless it is set, the coordinator chooses an interval up to this one.
+                let isLimit = config.name.hasSuffix(".heartbeat.interval.ms")
+                let source = !config.isDefault ? "set" : isLimit ? "default, at most" : "default"
+                table.add([config.name, config.value ?? "-", source])
             }
             print(table.text, terminator: "")
         }

@@ -146,7 +146,8 @@ public struct ClusterReport: Sendable {
             }
             let letters = broker.condition?.waitingDeadLetters.reduce(0) { $0 + $1.count } ?? 0
             if letters > 0 {
-                remarks.append("no topic takes \(Words.count(letters, "dead letter"))")
+                let count = Words.count(letters, "dead letter")
+                remarks.append("\(count) without a dead letter topic: see `martlet cluster doctor`")
             }
             return remarks.isEmpty ? nil : (broker.id, remarks)
         }

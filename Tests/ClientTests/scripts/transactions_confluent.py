@@ -1,6 +1,7 @@
 """What librdkafka's documentation says of transactions, against a Martlet cluster."""
 
 import os
+import subprocess
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
@@ -186,6 +187,31 @@ def watermarks(bootstrap, topic):
     reads(bootstrap, topic, records(3, "first") + records(2, "second") + records(1, "other"))
 
 
+def backup(bootstrap, topic, tools):
+    """A backup ends before a transaction that stays open, and the next one goes on there."""
+
+    def verb(name, *arguments):
+        command = [f"{tools}-{name}", *arguments, "--bootstrap", bootstrap]
+        done = subprocess.run(command, capture_output=True, text=True)
+        equal(done.returncode, 0, f"the status of {name}, which says {done.stderr!r}")
+        return done.stderr
+
+    create(bootstrap, topic)
+    client = transactional(bootstrap, topic)
+    transact(client, topic, records(3, "first"))
+    client.begin_transaction()
+    write(client, topic, records(2, "second"))
+    said = verb("backup", topic, "--to", topic)
+    expect("up to offset 4, because a transaction is open" in said, f"the backup says {said!r}")
+    verb("restore", topic, "--as", f"{topic}-early")
+    reads(bootstrap, f"{topic}-early", records(3, "first"))
+    client.commit_transaction(PATIENCE)
+    ends(bootstrap, topic, "read_committed", 7)
+    verb("backup", topic, "--to", topic)
+    verb("restore", topic, "--as", f"{topic}-late")
+    reads(bootstrap, f"{topic}-late", records(3, "first") + records(2, "second"))
+
+
 def offsets(bootstrap, topic):
     """Offsets count with their transaction, and not before."""
     create(bootstrap, topic)
@@ -229,6 +255,7 @@ if __name__ == "__main__":
             "empty": empty,
             "timeout": timeout,
             "watermarks": watermarks,
+            "backup": backup,
             "offsets": offsets,
         }
     )
