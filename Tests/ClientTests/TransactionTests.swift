@@ -37,7 +37,7 @@ extension ClientTests {
         }
 
         @Test func `a backup does not wait for a transaction that stays open`() async throws {
-            let tools = Places.product("martlet")
+            let tools = try Places.product("martlet")
             try await TransactionScript(name: "confluent").play("backup", paths: [tools])
         }
 

@@ -40,9 +40,7 @@ import Testing
     /// To compare it as text would take minutes.
     @Test func `a delay of half a million combining marks is refused unread`() throws {
         let marks = ["\u{301}", "\u{316}"].map { String(repeating: $0, count: 240_000) }.joined()
-        let batch = try SampleRecord.batch([SampleRecord("bad", ["martlet-delay": "a" + marks])])
-        let refusal = try #require(throws: ProduceRefusal.self) { try admit(batch).get() }
-        #expect(refusal.error == .invalidRecord)
+        #expect(throws: DelayRules.HeaderFlaw.self) { try request(["martlet-delay": "a" + marks]) }
     }
 
     @Test(arguments: [
