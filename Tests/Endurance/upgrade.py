@@ -29,6 +29,42 @@ def forget_new_settings(cluster, former):
         settings.write_text(text)
 
 
+def series(binaries):
+    """The first two numbers of a release: within them, the feature level stays the same."""
+    said = subprocess.run([binaries / "brokerd", "--version"], capture_output=True, text=True)
+    return re.search(r"\d+\.\d+", said.stdout)[0]
+
+
+def goes_back(cluster, former, writer):
+    """Runs a broker of the former release again; returns what to promise."""
+    cluster.binaries = former
+    cluster.restart("broker1")
+    cluster.in_step("orders", 3)
+    writer.until_written()
+    said = cluster.health("broker1")
+    return "a broker can go back to the former one", (said or "it is not healthy").strip(), said
+
+
+def is_refused(cluster, former, writer):
+    """Tries the former release once the feature level has risen; returns what to promise."""
+    level = r"uses feature level (\d+)"
+    _, seconds = until("the cluster uses what is new", lambda: len(set(cluster.levels(level))) > 1)
+    writer.until_written()
+    cluster.kill("broker1")
+    cluster.binaries = former
+    cluster.launch("broker1")
+    refusal, _ = until(
+        "the former release is refused",
+        lambda: re.search(r"release too old: .*", cluster.lines("broker1")),
+    )
+    return (
+        "afterwards the former one is refused by name",
+        f"'{refusal[0]}'; feature level {max(cluster.levels(level))} came {seconds:.1f} s after the"
+        " last daemon",
+        not cluster.health("broker1"),
+    )
+
+
 def upgrade(binaries, home, promise, rate):
     """Exchanges all daemons of a cluster that writes RATE messages a second; needs BENCH_FORMER,
     the folder of the former release's executables."""
@@ -51,21 +87,8 @@ def upgrade(binaries, home, promise, rate):
             gaps.append(writer.until_written())
             # Both releases have to copy from each other for a while.
             time.sleep(2)
-        level = r"uses feature level (\d+)"
-        _, seconds = until(
-            "the cluster uses what is new",
-            lambda: len(set(cluster.levels(level))) > 1,
-        )
-        writer.until_written()
-        # From now on no daemon can go back.
-        cluster.kill("broker1")
-        cluster.binaries = former
-        cluster.launch("broker1")
-        refusal, _ = until(
-            "the former release is refused",
-            lambda: re.search(r"release too old: .*", cluster.lines("broker1")),
-        )
-        is_healthy = cluster.health("broker1")
+        is_patch = series(former) == series(binaries)
+        way_back = (goes_back if is_patch else is_refused)(cluster, former, writer)
         cluster.kill("broker1")
         cluster.binaries = binaries
         cluster.start("broker1")
@@ -79,9 +102,4 @@ def upgrade(binaries, home, promise, rate):
         or f"all of {history.count} messages are there; written again within {max(gaps):.1f} s",
         not wrong,
     )
-    promise(
-        "afterwards the former one is refused by name",
-        f"'{refusal[0]}'; feature level {max(cluster.levels(level))} came {seconds:.1f} s after the"
-        " last daemon",
-        not is_healthy,
-    )
+    promise(*way_back)
