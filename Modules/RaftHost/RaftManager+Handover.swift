@@ -62,8 +62,12 @@ extension RaftManager {
             else { return false }
             return match >= replica.log.lastIndex || replica.log.isInMemory(match + 1)
         }
-        let chosen = followers.min { one, other in
-            (counts[one.owner, default: 0], one) < (counts[other.owner, default: 0], other)
+        // Each shard counts only its own groups. Among equals they begin with different daemons, or
+        // all of them would choose the same one.
+        let sorted = followers.sorted()
+        let turn = shard.number % max(sorted.count, 1)
+        let chosen = (sorted[turn...] + sorted[..<turn]).min { one, other in
+            counts[one.owner, default: 0] < counts[other.owner, default: 0]
         }
         let successor = chosen ?? mostAdvanced
         counts[successor.owner, default: 0] += 1
