@@ -25,7 +25,10 @@ extension ClusterTests {
             try await TestCluster.run("safe", Self.shape(waiting: 600_000)) { cluster in
                 try await cluster.create("orders", partitions: 3)
                 let (first, second) = (cluster.broker(1), cluster.broker(2))
-                #expect(try await cluster.canStop(2).exit == .status(0))
+                // The followers of a new topic need a moment.
+                try await eventually("broker 2 may stop") {
+                    try await cluster.canStop(2).exit == .status(0)
+                }
                 #expect(try await first.stop() == .status(0), "\(first.logTail)")
                 #expect(!readFile(first.logFile).contains("would lose the quorum"))
                 try await cluster.untilAway(1)

@@ -83,10 +83,16 @@ extension ClusterTests {
                 #expect(watched.isSuccess, "\(watched.report)")
 
                 _ = try await cluster.broker(3).stop()
-                let doctor = try await run("cluster", ["doctor"], cluster)
-                try await until("the doctor's judgement, and the controller's event", cluster) {
-                    doctor.hasPrefix($0.overview.judgement.verdict + "\n")
-                        && $0.timeline?.events.contains { $0.kind == "brokerStopped" } == true
+                try await until("the controller's event", cluster) {
+                    $0.timeline?.events.contains { $0.kind == "brokerStopped" } == true
+                }
+                // Leaders learn of the stop one after the other, so both are asked again.
+                try await eventually("the doctor's judgement", within: .seconds(60)) {
+                    let doctor = try await run("cluster", ["doctor"], cluster)
+                    let json = try await run("top", ["--json", "--view", "events"], cluster)
+                    let picture = try? JSONDecoder().decode(Picture.self, from: Data(json.utf8))
+                    let verdict = picture?.overview.judgement.verdict ?? ""
+                    return verdict.hasPrefix("degraded") && doctor.hasPrefix(verdict + "\n")
                 }
                 try await cluster.startAll()
                 // Only broker 3's file can tell this.
