@@ -52,6 +52,13 @@ public final class LogPipeline: Sendable {
         }
     }
 
+    /// Holds the function, because a mutex must not hold one directly.
+    ///
+    /// Swift would wrap it in two more calls each time it is read, until the stack is full.
+    private struct Observer {
+        let observe: @Sendable (LogEntry) -> Void
+    }
+
     private let queue: Mutex<Queue>
     private let sink: any LogSink
     private let wake = WakeSignal()
@@ -60,7 +67,7 @@ public final class LogPipeline: Sendable {
     private let levelPosition: Atomic<Int>
     private let entriesMax: Int
     private let auditEntriesMax: Int
-    private let observer = Mutex<(@Sendable (LogEntry) -> Void)?>(nil)
+    private let observer = Mutex<Observer?>(nil)
 
     /// Starts the logger thread.
     public convenience init(sink: any LogSink, level: Logger.Level = .info) {
@@ -103,12 +110,12 @@ public final class LogPipeline: Sendable {
     ///
     /// - Thread: `observe` runs on the thread that logs; it must not block, and must not log.
     public func observe(_ observe: @escaping @Sendable (LogEntry) -> Void) {
-        observer.withLock { $0 = observe }
+        observer.withLock { $0 = Observer(observe: observe) }
     }
 
     /// Queues an entry, or drops and counts it.
     public func append(_ entry: LogEntry) {
-        observer.withLock { $0 }?(entry)
+        observer.withLock { $0 }?.observe(entry)
         let event = AuditEvent { entry.value(of: $0) }
         let isFirst = queue.withLock { queue in
             let report = queue.nextReport

@@ -216,6 +216,18 @@ import Testing
         }
     }
 
+    /// Each read would wrap the function in two more calls, until the stack is full.
+    @Test func `no mutex holds a function directly`() {
+        for path in ["Modules", "Tools"].flatMap({ repository.files(under: $0, suffix: ".swift") })
+        {
+            let lines = repository.lines(path)
+            #expect(
+                !lines.contains { $0.contains("Mutex<(@") || $0.contains("Mutex<@") },
+                "\(path)"
+            )
+        }
+    }
+
     /// As an option of the socket, TCP_NODELAY has the number of SO_DEBUG, which only root may set.
     @Test func `options of TCP are not set as options of the socket`() {
         for path in ["Modules", "Tools"].flatMap({ repository.files(under: $0, suffix: ".swift") })
