@@ -189,20 +189,23 @@ extension OpenFile {
 
     /// Writes bytes from a position on.
     public func write(_ bytes: [UInt8], at position: UInt64) throws(DiskError) {
-        var failure: DiskError?
-        bytes.withUnsafeBytes { buffer in
-            do throws(DiskError) { try write([buffer], at: position) } catch { failure = error }
-        }
-        if let failure { throw failure }
+        try withParts(of: bytes) { parts throws(DiskError) in try write(parts, at: position) }
     }
 
     /// Writes bytes from a position on, past the page cache wherever that costs less.
     public func writeUncached(_ bytes: [UInt8], at position: UInt64) throws(DiskError) {
+        try withParts(of: bytes) { parts throws(DiskError) in
+            try writeUncached(parts, at: position)
+        }
+    }
+
+    private func withParts(
+        of bytes: [UInt8],
+        _ body: ([UnsafeRawBufferPointer]) throws(DiskError) -> Void
+    ) throws(DiskError) {
         var failure: DiskError?
         bytes.withUnsafeBytes { buffer in
-            do throws(DiskError) {
-                try writeUncached([buffer], at: position)
-            } catch { failure = error }
+            do throws(DiskError) { try body([buffer]) } catch { failure = error }
         }
         if let failure { throw failure }
     }

@@ -12,9 +12,9 @@ public struct KafkaReader {
     ///
     /// Who sets it limits the work: beyond it, reading ends with ``KafkaCodecError/tooManyItems``.
     public var itemsLeft = Int.max
-    /// How many more bytes that are not ASCII the texts of more than 60 bytes may have together.
+    /// The limit for text that is not ASCII, which is slow to hash and compare; bytes.
     ///
-    /// To hash or compare such text takes a hundred times as long.
+    /// All texts of more than 60 bytes count against it.
     public var nonASCIIBytesLeft = Int.max
 
     /// Reads from the buffer's readable bytes.

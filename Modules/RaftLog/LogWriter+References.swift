@@ -7,7 +7,7 @@ import Synchronization
 struct ReferencedBatches {
     /// Those that bring enough for that.
     var groups: Set<RaftGroupID> = []
-    /// Those that bring enough, and have not done so often enough: see `isTooEarlyToRefer`.
+    /// Those that bring enough, but only as a short burst: their batches go into the frame.
     var putOff: Set<RaftGroupID> = []
     /// What was written of each so far.
     var written: [RaftGroupID: WrittenAhead] = [:]
@@ -108,8 +108,7 @@ extension LogWriter {
         return Array(entries)
     }
 
-    /// Counts a frame to which a group brings much; whether its batches go into the frame all the
-    /// same.
+    /// Counts one more large frame of a group, and says whether it is still only a short burst.
     ///
     /// Before the first reference, all that waits for the group's segment has to be written, and
     /// every group waits for that. A short burst is not worth it.

@@ -43,7 +43,7 @@ struct WriteItem: Sendable {
 /// The one writer of a data directory: group commit into the write-ahead log, then segments.
 ///
 /// Everything that was queued while the last frame was written goes into the next one: one
-/// `pwritev`, one `fdatasync`, then the completions. The same bytes go into segments later, on
+/// write, one `fdatasync`, then the completions. The same bytes go into segments later, on
 /// another thread.
 ///
 /// `@unchecked Sendable`: ``queue``, ``registry`` and ``segmentBacklog`` are locked; the segments'

@@ -42,7 +42,7 @@ final class Scratch {
     }
 }
 
-/// Lays payloads end to end for one `pwritev`: large ones by reference, small ones by copy.
+/// Lays payloads end to end for one write: large ones by reference, small ones by copy.
 ///
 /// - Thread: the writer's only.
 /// - Invariant: whoever adds a payload keeps it alive until the parts were written; a batch's body

@@ -13,7 +13,7 @@ public struct RaftLogOptions: Sendable {
     public var segmentStepBytesMax = 32 << 20
     /// How many bytes of recent payloads are kept in memory for reading; default 64 MiB.
     public var tailCacheBytes = 64 << 20
-    /// The largest frame in bytes: what one `pwritev` takes; default 8 MiB.
+    /// The largest frame in bytes: what is written for one sync; default 8 MiB.
     public var frameBytesMax = 8 << 20
     /// How many durable bytes may wait for being written to segments before the writer waits, too;
     /// default 64 MiB.

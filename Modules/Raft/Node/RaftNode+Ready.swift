@@ -28,7 +28,8 @@ extension RaftNode {
 
     /// Takes everything that is to be done, in place of what was taken the last time.
     ///
-    /// The memory of the last round is used again: a steady group asks for none.
+    /// Memory is used again: a steady group asks for none, if its owner calls
+    /// ``SpareMemory/takeBackResponses(of:)``.
     public mutating func ready(into ready: inout Ready) {
         ready.removeAll()
         ready.entries = log.unstable.nextEntries

@@ -21,7 +21,7 @@ public final class SpareMemory {
 
 /// Empty arrays that have memory; the one that came back last is lent first.
 struct SpareLists<Element> {
-    /// So many are kept: enough for all replicas that wait for one write of the disk.
+    /// So many are kept at most.
     private static var countMax: Int { 1024 }
     /// Larger ones are not kept: a burst must not hold its memory for ever.
     private let capacityMax: Int
