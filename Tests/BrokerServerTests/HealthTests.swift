@@ -25,10 +25,6 @@ import Testing
         return broker
     }
 
-    private func eventually(_ condition: () async throws -> Bool) async throws {
-        while try await !condition() { try await Task.sleep(for: .milliseconds(5)) }
-    }
-
     /// Lets the controllers spread who leads the group, or that a broker is silent.
     private func spread(leader: NodeID, _ broker: TestBroker) async throws {
         try await broker.reference.run { broker in

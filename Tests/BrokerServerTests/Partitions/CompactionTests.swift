@@ -205,14 +205,6 @@ import Testing
         }
     }
 
-    private static func eventually(_ condition: () async throws -> Bool) async throws {
-        let end = ContinuousClock.now + .seconds(30)
-        while try await !condition() {
-            try #require(ContinuousClock.now < end, "not within 30 s")
-            try await Task.sleep(for: .milliseconds(10))
-        }
-    }
-
     /// A broker with a topic whose segments end after 20 records.
     private static func broker(after other: TestBroker? = nil) async throws -> TestBroker {
         let broker = try await TestBroker.start(after: other) {
@@ -241,14 +233,14 @@ import Testing
         #expect(try await Self.read(client).count == 300)
         // A topic that is there already, with all that it holds.
         try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
-        try await Self.eventually { try await Self.read(client).count <= 40 }
+        try await eventually { try await Self.read(client).count <= 40 }
         #expect(try await Self.read(client).table == table)
         #expect(broker.log.texts.contains { $0.hasPrefix("Compacted partition t-0: ") })
         await client.close()
         try await broker.stop()
         let again = try await Self.broker(after: broker)
         let other = try await again.client()
-        try await Self.eventually {
+        try await eventually {
             let request = ServingTests.fetchRequest("t", 0)
             return try await ServingTests.fetch(other, request).errorCode == 0
         }
@@ -281,7 +273,7 @@ import Testing
             }
         }
         try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
-        try await Self.eventually {
+        try await eventually {
             // The broker does so once a second.
             try await broker.reference.run { $0.shard.upkeep.cleanLogs() }
             return try await Self.read(client).count == 400
@@ -316,7 +308,7 @@ import Testing
             guard let partition = broker.shard.table.partition("t", 0) else { return }
             partition.endSegment(now: 1)
         }
-        try await Self.eventually {
+        try await eventually {
             try await broker.reference.run { dueSince($0, isHeld: false, now: 10) } == 10
         }
         let times = try await broker.reference.run { broker in

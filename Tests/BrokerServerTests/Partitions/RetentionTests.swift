@@ -246,17 +246,6 @@ import Testing
         try await again.stop()
     }
 
-    private func eventually(
-        _ what: String,
-        _ condition: () async throws -> Bool
-    ) async throws {
-        let end = ContinuousClock.now + .seconds(30)
-        while try await !condition() {
-            try #require(ContinuousClock.now < end, "\(what): not within 30 s")
-            try await Task.sleep(for: .milliseconds(10))
-        }
-    }
-
     /// The files of a broker's segments and states.
     static func files(_ broker: TestBroker) -> [String] {
         broker.files.paths.filter { $0.contains("/partitions/") }

@@ -48,14 +48,6 @@ import Testing
         try await commit(.setTopicConfigs(TopicConfigChange(topicID: id, configs: configs)), broker)
     }
 
-    func eventually(_ condition: () async throws -> Bool) async throws {
-        let end = ContinuousClock.now + .seconds(60)
-        while try await !condition() {
-            try #require(ContinuousClock.now < end, "not within 60 s")
-            try await Task.sleep(for: .milliseconds(2))
-        }
-    }
-
     func produce(
         _ client: TestClient,
         _ batch: ByteBuffer,
