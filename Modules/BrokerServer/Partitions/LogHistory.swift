@@ -93,7 +93,7 @@ struct LogHistory: Equatable, Sendable {
                 var segment = countedOpen
                 segment.time = time
                 ended.append(segment)
-                if ended.count > Self.countMax { joinPairs() }
+                if ended.count > Self.countMax { joinSmallestPair() }
             }
             // An empty one may stand for older records of which nobody knows how new they are.
             let newest = open.bytes == 0 ? open.maxTimestamp : -1
@@ -169,22 +169,34 @@ struct LogHistory: Equatable, Sendable {
 
     /// How many segments are told apart.
     ///
-    /// With more, pairs of them are joined, since each saved state holds all of them.
+    /// With more, two neighbours are joined, since each saved state holds all of them.
     static let countMax = 256
 
-    private mutating func joinPairs() {
-        var joined: Deque<Segment> = []
-        for (place, segment) in ended.enumerated() {
-            guard place % 2 == 1, var last = joined.popLast() else {
-                joined.append(segment)
-                continue
-            }
-            last.end = segment.end
-            last.bytes &+= segment.bytes
-            last.maxTimestamp = max(last.maxTimestamp, segment.maxTimestamp)
-            last.time = segment.time
-            joined.append(last)
+    /// Joins the two neighbours that are the smallest part of the log from them to its end, in
+    /// bytes and in time.
+    ///
+    /// Joined segments are deleted and cleaned only together. So each stays a small part of what is
+    /// kept behind it, and new ones stay apart. The oldest one is never joined: if it grew again
+    /// and again, it would never be old enough to be deleted.
+    private mutating func joinSmallestPair() {
+        let last = ended.count - 1
+        var bytesToEnd = Double(ended[last].bytes)
+        var smallest = (place: 1, part: Double.infinity)
+        for place in (1..<last).reversed() {
+            let (older, newer) = (ended[place], ended[place + 1])
+            bytesToEnd += Double(older.bytes)
+            let began = Double(ended[place - 1].time)
+            let part = max(
+                (Double(older.bytes) + Double(newer.bytes)) / max(1, bytesToEnd),
+                (Double(newer.time) - began) / max(1, Double(ended[last].time) - began)
+            )
+            if part <= smallest.part { smallest = (place, part) }
         }
-        ended = joined
+        let older = ended.remove(at: smallest.place)
+        ended[smallest.place].bytes &+= older.bytes
+        ended[smallest.place].maxTimestamp = max(
+            ended[smallest.place].maxTimestamp,
+            older.maxTimestamp
+        )
     }
 }
