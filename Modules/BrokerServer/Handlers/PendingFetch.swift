@@ -34,6 +34,8 @@ final class PendingFetch: WaitingFetch {
     private var bytes = 0
     /// The part of these bytes that was read from disk.
     private var coldBytes = 0
+    /// The place of the first partition with data, if these are only on disk.
+    private var coldFirst: Int?
 
     init(
         _ broker: Broker,
@@ -70,6 +72,7 @@ final class PendingFetch: WaitingFetch {
                 bytes += items[place].bytes
             case .cold:
                 items[place].isCold = true
+                if bytes == 0, !mustRead { coldFirst = place }
                 mustRead = true
             case .failed(let error):
                 items[place].error = error
@@ -213,8 +216,10 @@ extension PendingFetch {
         guard let place = items[start...].firstIndex(where: \.isCold),
             let partition = partitions[place]
         else { return answer() }
-        let room = min(items[place].bytesMax, bytesMax - bytes)
-        guard room > 0 || bytes == 0 else { return answer() }
+        // What later partitions have in memory must not keep the first one from getting on.
+        let taken = place == coldFirst ? 0 : bytes
+        let room = min(items[place].bytesMax, bytesMax - taken)
+        guard room > 0 || taken == 0 else { return answer() }
         reserve(room)
         partition.readCold(
             from: items[place].offset,
@@ -235,7 +240,9 @@ extension PendingFetch {
     ) {
         var taken = 0
         switch result {
-        case .success(let records) where bytes > 0 && records.readableBytes > room: break
+        case .success(let records)
+        where place != coldFirst && bytes > 0 && records.readableBytes > room:
+            break
         case .success(let records):
             items[place].records = records
             taken = records.readableBytes
@@ -247,6 +254,15 @@ extension PendingFetch {
         coldBytes += taken
         reserve(taken - room)
         items[place].isCold = false
+        if place == coldFirst, taken > 0 { dropBatches(behind: place, toFit: bytesMax) }
         readCold(from: place + 1, bytesMax: bytesMax)
+    }
+
+    /// Drops what later partitions have from memory, beginning with the last, until the rest fits.
+    private func dropBatches(behind first: Int, toFit bytesMax: Int) {
+        for place in (first + 1..<items.count).reversed() where bytes > bytesMax {
+            bytes -= items[place].bytes
+            items[place].batches = []
+        }
     }
 }
