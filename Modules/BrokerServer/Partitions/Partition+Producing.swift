@@ -87,7 +87,7 @@ extension Partition {
                 }
                 produces.end(ticket, .duplicate(baseOffset: baseOffset))
             }
-        case .duplicateInFlight: duplicates.append((producer, ticket))
+        case .duplicateInFlight: duplicates.append((producer, acknowledgement, ticket))
         case .epochFenced: produces.end(ticket, .failed(.invalidProducerEpoch))
         case .outsideTransaction: produces.end(ticket, .failed(.invalidTransactionState))
         case .outOfOrder:
@@ -161,13 +161,22 @@ extension Partition {
         return .notEnoughReplicas
     }
 
+    /// Goes on with the repetitions of a batch that is committed now.
+    ///
+    /// They may have to wait for more copies than a majority.
     func answerDuplicates(of batch: ProducerBatch, baseOffset: Int64) {
-        guard !duplicates.isEmpty else { return }
+        guard !duplicates.isEmpty, let replica else { return }
         let matching = duplicates.filter { $0.batch == batch }
         guard !matching.isEmpty else { return }
         duplicates.removeAll { $0.batch == batch }
         for duplicate in matching {
-            produces.end(duplicate.ticket, .duplicate(baseOffset: baseOffset))
+            end(
+                duplicate.ticket,
+                .duplicate(baseOffset: baseOffset),
+                batch,
+                duplicate.wanted,
+                replica
+            )
         }
     }
 

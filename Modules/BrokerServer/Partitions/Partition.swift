@@ -114,7 +114,8 @@ public final class Partition {
     /// They begin at half of the shortest time after which another one is elected, and end like a
     /// vacancy. Clients that are sent to it wait as long as they would for a machine that has gone.
     private static let silentTicks = 5..<35
-    var duplicates: [(batch: ProducerBatch, ticket: ProposalTicket)] = []
+    /// Batches that were sent again while the first copy is not committed; they wait for it.
+    var duplicates: [(batch: ProducerBatch, wanted: Acknowledgement, ticket: ProposalTicket)] = []
     /// Who hears how produces ended.
     let produces: ProduceTable
     /// The rest of the replica in which other shards have heard all news of it; nil if in none.
