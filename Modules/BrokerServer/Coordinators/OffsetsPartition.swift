@@ -90,7 +90,8 @@ extension OffsetsPartition {
     /// Takes a committed batch.
     func replay(_ batch: [UInt8], baseOffset: Offset) {
         if let marker = TransactionMarker(batch: batch) {
-            return transactionEnded(marker, baseOffset)
+            // The transaction's offsets count now, or never will.
+            return store.endTransaction(of: marker.producerID, isCommit: marker.isCommit)
         }
         guard let producer = OffsetsRecordCodec.transaction(of: batch) else {
             unreadableRecords += OffsetsRecordCodec.read(batch) { store.apply($0) }
@@ -99,13 +100,6 @@ extension OffsetsPartition {
         unreadableRecords += OffsetsRecordCodec.read(batch) {
             store.apply($0, of: producer, at: baseOffset)
         }
-    }
-
-    /// Takes a committed marker: the transaction's offsets count now, or never will.
-    ///
-    /// Another call with the same marker changes nothing.
-    func transactionEnded(_ marker: TransactionMarker, _ offset: Offset) {
-        store.endTransaction(of: marker.producerID, isCommit: marker.isCommit)
     }
 
     func captureRecords() -> @Sendable () -> [[UInt8]] {

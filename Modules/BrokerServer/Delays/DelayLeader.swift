@@ -18,8 +18,8 @@ final class DelayLeader {
     let service: DelayService
     /// Messages whose removal is under way: nobody else may deliver or cancel them.
     var busy: Set<UInt64> = []
-    private lazy var deliveries = HandOver(.delayed, self)
-    private lazy var letters = HandOver(.dead, self)
+    private lazy var deliveries = DueMessageWriter(.delayed, self)
+    private lazy var letters = DueMessageWriter(.dead, self)
     private lazy var checks = HalfChecks(self)
     private var isMoving = false
     /// When messages were last moved, and how many bytes the partition had applied by then.
@@ -124,7 +124,7 @@ extension DelayLeader {
 // MARK: Moving
 
 extension DelayLeader {
-    /// Writes messages to the end of the log whose segments only they keep on disk.
+    /// Writes old messages to the end of the log again, if their segments stay only for them.
     ///
     /// So that this costs no more than the writing of records, it waits until as many bytes have
     /// come as are held, or for an hour. Full disks cannot wait, since only a move frees them.
@@ -153,7 +153,7 @@ extension DelayLeader {
         held.messages.visit(after: id, before: end) { message in
             messages.append(message)
             bytes += message.length
-            return bytes < Self.moveBytesMax && messages.count < HandOver.countMax
+            return bytes < Self.moveBytesMax && messages.count < DueMessageWriter.countMax
         }
         guard let last = messages.last, partition.replica?.takesOwnRecords == true else {
             return endMove(isDone: messages.isEmpty)

@@ -26,7 +26,7 @@ public struct DelaySettings: Sendable {
 ///
 /// - Thread: the shard's event loop.
 final class DelayService {
-    /// Bytes of messages that are in memory for their hand-over, as long as this object lives.
+    /// Bytes of messages that are in memory until they are written, as long as this object lives.
     final class Reservation {
         private let bytes: Int
         private let service: DelayService
@@ -47,7 +47,7 @@ final class DelayService {
     let metrics: DelayMetrics
     /// The partitions that have held messages.
     var partitions: [RaftGroupID: Partition] = [:]
-    /// Whether the broker is shutting down: nothing is handed over any more.
+    /// Whether the broker is shutting down: no held message is written any more.
     private(set) var isStopped = false
     /// The time in Unix milliseconds; tests have their own.
     var now: () -> Int64 = { Int64(Date.now.timeIntervalSince1970 * 1_000) }
@@ -197,7 +197,7 @@ extension DelayService {
         )
     }
 
-    /// Tells, once a minute, that messages are due and cannot be handed over.
+    /// Tells, once a minute, that messages are due and cannot be written.
     func tellOfWaiting(_ kind: HeldMessage.Kind, in leader: DelayLeader, _ error: KafkaError) {
         guard now() >= nextWaitingLine[kind] ?? 0 else { return }
         nextWaitingLine[kind] = now() + 60_000

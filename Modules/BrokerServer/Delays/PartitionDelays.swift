@@ -10,7 +10,7 @@ import RaftLog
 /// - Thread: the shard's event loop.
 final class PartitionDelays {
     var held = HeldMessages()
-    /// Hands messages over; nil unless this replica leads and has applied all of former leaders.
+    /// Writes the messages that are due; nil unless this replica is a confirmed leader.
     private(set) var leader: DelayLeader?
     private unowned let partition: Partition
     private let service: DelayService

@@ -4,7 +4,7 @@ import Model
 
 /// ApiVersions: what is answered here, in which versions.
 ///
-/// - Source: kafka.md a.3: each rule below has broken some client's day.
+/// Each rule below is there because some client fails without it.
 enum ApiVersionsHandler {
     static func handle(
         _ broker: Broker,

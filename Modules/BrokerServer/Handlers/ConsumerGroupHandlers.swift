@@ -183,7 +183,7 @@ enum ConsumerGroupHandlers {
         let body = try DescribeGroupsRequest(reading: &reader, version: request.version)
         let client = CoordinatorClient(request)
         let access = request.access
-        // Each shard describes those that it coordinates; none has the number -1.
+        // Each shard describes those that it coordinates. Shard -1 stands for a refused group.
         let shards = body.groups.once(by: \.self).map { id in
             (id, request.allows(.describe, .group(id)) ? broker.shard(coordinating: id) : -1)
         }
@@ -336,7 +336,7 @@ extension Broker {
     /// The shard that coordinates a consumer group, or a transactional id in `__transaction_state`:
     /// that of its partition.
     ///
-    /// This one where there is none: it says so.
+    /// If there is no such partition it is this shard, whose coordinator then refuses the request.
     func shard(coordinating key: String, in topic: TopicName = .consumerOffsets) -> Int {
         guard !others.areNone, let count = metadata.partitionCount(of: topic.text), count > 0,
             let info = metadata.partition(topic.text, coordinatorPartition(for: key, of: count))

@@ -92,7 +92,7 @@ enum FindCoordinatorHandler {
             }
             return one
         }
-        // Older versions have one answer, which stands above.
+        // Before version 4 there is one answer, in fields of the response itself.
         if request.version < 4, let only = response.coordinators.first {
             response.errorCode = only.errorCode
             response.errorMessage = only.errorMessage

@@ -263,9 +263,9 @@ extension TransactionMarker {
 }
 
 extension TransactionAnswer {
-    /// The error, as a client knows it: 90 is newer than transactions are.
+    /// The error as the client knows it: old ones do not know `producerFenced`.
     ///
-    /// - Parameter version: the first of the API that has it.
+    /// - Parameter version: the first version of the API that has this error.
     func error(understoodFrom version: Int16, _ request: KafkaRequest) -> KafkaError {
         error == .producerFenced && request.version < version ? .invalidProducerEpoch : error
     }

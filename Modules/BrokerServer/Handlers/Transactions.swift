@@ -3,10 +3,10 @@ import KafkaProtocol
 import Logging
 import Model
 
-/// Until all daemons know transactions they are not served, and whoever wants one is told so by an
-/// error that ends at once.
+/// How transactions are refused until all daemons of the cluster know them.
 ///
-/// After most errors clients ask again, for a minute or for ever.
+/// The error must make the client give up at once. After most errors clients ask again, for a
+/// minute or for ever.
 enum Transactions {
     /// What people read, in their client's exception or in the journal.
     static let refusal = """

@@ -37,8 +37,10 @@ final class ClientMemory {
     /// The part of these bytes that the other event loops do not know of yet; negative if less is
     /// held here than they think.
     private var untold = 0
-    /// They hear of so much at once, and with each tick of the rest: every request changes what is
-    /// held, and they would wait for each other each time.
+    /// They are told when it is more than this, and at each tick.
+    ///
+    /// Every request changes what is held. To tell them each time would make the loops wait for
+    /// each other.
     private static let untoldMax = 64 << 10
     private var waiting: Deque<KafkaConnection> = []
     /// How long the favored connection may be silent.

@@ -51,7 +51,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var next: ByteBuffer?
     private var isClosing = false
     private var isAdvancing = false
-    /// Whether something else than a lack of whole frames ended the last look at them.
+    /// Whether the last dispatch stopped at a limit, so that more frames may be waiting.
     private var hasFrames = false
     private var wantsRead = false
     private var isInFlushQueue = false
@@ -193,7 +193,7 @@ extension KafkaConnection {
         }
     }
 
-    /// Dispatches whole frames; says whether something else than a lack of them put an end to it.
+    /// Dispatches whole frames; says whether it stopped at a limit, before they ran out.
     private func dispatchFrames() -> Bool {
         let end = NIODeadline.now() + Self.turnMax
         var count = 0
@@ -229,7 +229,7 @@ extension KafkaConnection {
     /// Drops a long text: a client may send 32 KiB, and it would count as nobody's memory.
     private static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
 
-    /// How long one connection keeps the loop from others: the request that is late is the last.
+    /// After this time no further request is dispatched, and other connections get their turn.
     private static let turnMax = TimeAmount.milliseconds(1)
     /// How many requests of one connection are dispatched at a time.
     private static let turnFramesMax = 500
@@ -354,8 +354,8 @@ extension KafkaConnection {
     /// Sends what became ready during this turn of the loop; called by the broker once a turn.
     func flushTurn() {
         isInFlushQueue = false
-        // A request that has waited for this answer comes after all other sockets: one after the
-        // other could be dispatched here without an end.
+        // A request that has waited for this answer is dispatched only after the other sockets had
+        // their turn. Otherwise one connection could keep the loop for ever.
         advance(dispatches: next == nil)
     }
 

@@ -394,7 +394,9 @@ enum KafkaRequests {
         ),
     ]
 
-    /// An API whose requests list topics, partitions or groups: of 100,000 with names of 80 bytes.
+    /// An API whose requests list topics, partitions or groups.
+    ///
+    /// The limit of its size has room for 100,000 names of 80 bytes.
     private static func list(
         _ api: ApiKey,
         _ divider: RequestDivider,

@@ -96,7 +96,7 @@ extension Partition {
                 ticket,
                 .failed(isBehindAnother ? .notEnoughReplicas : .outOfOrderSequenceNumber)
             )
-        // It was, and is behind another one that its producer has to send again.
+        // It was confirmed, but follows a batch that its producer has to send again.
         case .unconfirmed, .accept: produces.end(ticket, .failed(.notEnoughReplicas))
         }
     }
@@ -130,7 +130,7 @@ extension Partition {
                 return produces.end(ticket, .failed(.notLeaderOrFollower))
             }
             guard error == .none else {
-                // Older clients take the coordinator's trouble for their own end; this they retry.
+                // Older clients give up after an error of the coordinator, and retry this one.
                 let error = error.isRetriable ? .notEnoughReplicas : error
                 if error == .notEnoughReplicas { recentRejections.note(producer.producerID) }
                 return produces.end(ticket, .failed(error))
@@ -145,7 +145,7 @@ extension Partition {
         case .done, .uncopied: break
         case .notLeader, .refused:
             guard let producer = produces.producer(of: ticket) else { break }
-            // Later it is among those that are dropped with the leadership.
+            // A proposal that fails later is dropped together with the leadership.
             if isProposing { producers.retractProposal(producer) }
             recentRejections.note(producer.producerID)
         }
@@ -192,8 +192,8 @@ extension Partition {
 extension ProposalOutcome {
     /// Kafka's error for a proposal that failed.
     ///
-    /// A refused proposal was not appended, so the client may send it again at once; 19 says so
-    /// in a way that every client retries.
+    /// A refused proposal was not appended, so the client may send it again at once.
+    /// Every client does that after `notEnoughReplicas`.
     var kafkaError: KafkaError {
         switch self {
         case .done: .none

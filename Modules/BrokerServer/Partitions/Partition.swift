@@ -65,7 +65,7 @@ public final class Partition {
     /// Whether waiting fetches must answer even without enough data.
     var mustWakeFetches = false
     /// The groups that this partition keeps, if it is one of `__consumer_offsets`.
-    var groups: (OffsetsPartition)? {
+    var groups: OffsetsPartition? {
         didSet { if groups != nil { (retention, compaction) = (.ofState, nil) } }
     }
     /// The transactional ids that this partition keeps, if it is one of `__transaction_state`.
@@ -111,14 +111,14 @@ public final class Partition {
     private static let electionMax = TimeAmount.seconds(3)
     /// A leader that is not heard for so many ticks will hardly be heard again.
     ///
-    /// They begin at half of the shortest time after which another one is elected, and end like a
-    /// vacancy. Clients that are sent to it wait as long as they would for a machine that has gone.
+    /// The range begins at half of the shortest election timeout, and is as long as `electionMax`.
+    /// Meanwhile clients are not sent to that leader: they would wait for a machine that has gone.
     private static let silentTicks = 5..<35
     /// Batches that were sent again while the first copy is not committed; they wait for it.
     var duplicates: [(batch: ProducerBatch, wanted: Acknowledgement, ticket: ProposalTicket)] = []
     /// Who hears how produces ended.
     let produces: ProduceTable
-    /// The rest of the replica in which other shards have heard all news of it; nil if in none.
+    /// The `restNumber` when the other shards last heard of this partition.
     var announcedRest: UInt64?
     /// Whether a producer's batch is being proposed at this moment.
     var isProposing = false
@@ -179,7 +179,7 @@ public final class Partition {
     /// have noticed.
     var awaitsFirstLeader: Bool { unledSince.map { .now() < $0 + Self.electionMax } ?? false }
 
-    /// Names the rest of a replica of which there is no news until it ends; nil if there may be.
+    /// A number that stays the same while the replica rests and nothing changes; else nil.
     var restNumber: UInt64? { replica?.restNumber(silence: Self.silentTicks.lowerBound - 1) }
 
     /// Whether a batch that is produced now would enter the log.
@@ -190,8 +190,8 @@ public final class Partition {
 
     /// The first offset that clients see.
     ///
-    /// The log may hold records before it, whose segment is not over, and after a move for a while
-    /// none from there on.
+    /// The log may still hold older records, until their whole segment can go. After a move it may
+    /// begin later than the history says for a while.
     var logStartOffset: Offset { max(history.start, replica?.log.logStartOffset ?? 0) }
 }
 

@@ -7,11 +7,14 @@ import RaftLog
 ///
 /// It is saved there, and sent to replicas that lack the entries before it.
 ///
-/// - Shape: version 4, high watermark 8, accepted target 8; the history: start 8, count 4, ended
-///   segments and the open one of 32 each; the producers: last lost entry 8, count 4, each with id
-///   8, epoch 2, index 8, count 1, batches of 16; from version 2 on the transactions: see
-///   `TransactionHistory`; in version 3 the sections: count 1, each with tag 1, length 4 and its
-///   bytes; then batches of group records, each after its length 4. Big endian.
+/// - Shape, big endian, with sizes in bytes:
+///   - version (4), high watermark (8), accepted target (8);
+///   - the history: start (8), count (4), the ended segments and the open one (32 each);
+///   - the producers: last lost entry (8), count (4), and for each one id (8), epoch (2),
+///     index (8), count (1) and its batches (16 each);
+///   - from version 2 on the transactions: see `TransactionHistory`;
+///   - in version 3 the sections: count (1), and for each one tag (1), length (4) and its bytes;
+///   - batches of a coordinator's records, each after its length (4).
 struct PartitionState: Sendable {
     /// A part that only some partitions have.
     ///

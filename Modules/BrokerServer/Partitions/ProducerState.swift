@@ -54,7 +54,7 @@ public struct ProducerBatch: Equatable, Sendable {
 /// and may still be cut off. Checks see both; a truncation removes only from the overlay.
 /// Transactions begin and end with the batches and markers of their producers.
 /// - Invariant: the overlay is in log order, its proposed batches after its appended ones.
-/// - Source: kafka.md (b), idempotence rules 1 to 5; Kafka's `ProducerAppendInfo`.
+/// - Source: KIP-98 and KIP-360; Kafka's `ProducerAppendInfo`.
 public struct ProducerState: Sendable {
     /// What is to be done with a batch.
     public enum Verdict: Equatable, Sendable {

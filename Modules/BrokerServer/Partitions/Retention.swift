@@ -94,7 +94,7 @@ struct Retention: Equatable, Sendable {
         return log.bytes &- first.bytes >= bytes
     }
 
-    /// The least size at which a segment may end for it; bytes.
+    /// A segment ends when it has so many bytes.
     ///
     /// A state must be much smaller than its segment, or where it is all that is kept, no larger.
     var segmentBytesMin: UInt64 { max(segmentBytes, (isInState ? 1 : 4) * stateBytes) }

@@ -68,7 +68,7 @@ private final class GatheredErrors {
         if missing == 0 { end() }
     }
 
-    /// Hands them over; what has not come is 7: nobody knows what becomes of it.
+    /// Gives the results; one that has not come is `requestTimedOut`: its outcome is unknown.
     func end() {
         guard let completion else { return }
         self.completion = nil

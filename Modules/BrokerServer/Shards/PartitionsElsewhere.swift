@@ -111,8 +111,9 @@ extension Shard {
         }
     }
 
-    /// Looks for what nobody tells of partitions, such as that a leader has fallen silent; called
-    /// ten times a second, and looks at each of them twice.
+    /// Looks for changes that cause no event, such as a leader that has fallen silent.
+    ///
+    /// It is called ten times a second, and looks at each partition twice a second.
     ///
     /// Most partitions are idle; comparing one number shows that they have not changed.
     func announceNews(_ ticks: UInt64) {

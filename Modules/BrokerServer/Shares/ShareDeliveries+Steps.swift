@@ -192,7 +192,7 @@ extension ShareDeliveries {
     /// - Parameters:
     ///   - acknowledgements: in order, without overlaps.
     ///   - logStart: what lies before it is deleted, and nobody has to hold it.
-    /// - Throws: 121 if the member does not hold one of the records.
+    /// - Throws: `invalidRecordState` if the member does not hold one of the records.
     func acknowledge(
         _ acknowledgements: [ShareAcknowledgement],
         by holder: UInt64,

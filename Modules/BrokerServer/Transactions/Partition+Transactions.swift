@@ -34,9 +34,9 @@ extension Partition {
     /// Ends a producer's transaction here.
     ///
     /// - Parameter completion: called on the event loop, perhaps before this returns: `none` once
-    ///   the marker is committed, or was before; 52 for a coordinator of an older term, 47 for an
-    ///   older epoch of the producer, 6 if this replica does not lead; after 19 it may be tried
-    ///   again.
+    ///   the marker is committed, or was before; `transactionCoordinatorFenced` for a coordinator
+    ///   of an older term; `invalidProducerEpoch` for an older epoch of the producer;
+    ///   `notLeaderOrFollower`; or `notEnoughReplicas`, after which it may be tried again.
     func endTransaction(
         _ marker: TransactionMarker,
         completion: @escaping (KafkaError) -> Void
@@ -68,7 +68,7 @@ extension Partition {
         guard replica.takesOwnRecords else {
             return completion(.refused("the log has no room"))
         }
-        // What comes next has to know it.
+        // The producer's next batch is judged by it, also before it is in the log.
         let producer = RecordBatchHeader(batch).flatMap { ProducerBatch($0) }
         if let producer {
             let marker = producer.kind == .marker ? TransactionMarker(batch: batch) : nil
@@ -76,7 +76,7 @@ extension Partition {
         }
         isProposing = true
         replica.propose(payload, .committed) { [weak self] outcome in
-            // Later it is among those that are dropped with the leadership.
+            // A proposal that fails later is dropped together with the leadership.
             if let self, let producer, self.isProposing { producers.retractProposal(producer) }
             completion(outcome)
         }

@@ -3,9 +3,10 @@ import RecordBatch
 
 /// What ends a producer's transaction in one partition: a control batch in its log.
 ///
-/// - Shape of the batch: Kafka's: one record, whose key is version 2 and type 2 (0 aborted, 1
-///   committed), and whose value is version 2 and coordinator epoch 4. It has no sequence number.
-///   What Kafka does not store is in a header: `martlet-number`, 8 bytes.
+/// - Shape of the batch: Kafka's: one record. Its key is a version (2 bytes) and a type (2 bytes:
+///   0 aborted, 1 committed), its value a version (2 bytes) and the coordinator's epoch (4 bytes).
+///   It has no sequence number. What Kafka does not store is in a header: `martlet-number`,
+///   8 bytes.
 /// - Source: Kafka's `ControlRecordType` and `EndTransactionMarker`.
 struct TransactionMarker: Equatable, Sendable {
     /// The producer whose transaction ends.

@@ -36,8 +36,8 @@ final class TransactionMarkers: TransactionMarkerSender {
     private static let pauses = (first: TimeAmount.milliseconds(100), last: TimeAmount.seconds(3))
     /// After so many attempts, about half a minute, the journal tells.
     private static let attemptsLogged = 15
-    /// A topic that the metadata lack for longer is deleted: no controller that has lost its office
-    /// answers for so long.
+    /// A topic that the metadata lack for longer is deleted: a controller that no longer leads
+    /// does not go on answering for so long.
     private static let deletionPause = TimeAmount.seconds(5)
 
     init(_ broker: Broker) {

@@ -223,7 +223,7 @@ enum TransactionRules {
         switch current.state {
         case .ongoing:
             var next = current
-            // Partitions would not take the end of an epoch that goes on for another kind's.
+            // The epoch goes on, and partitions would refuse a marker of version 2 that has it.
             next.clientVersion = 0
             return .write(prepared(next, commits: commits, now), TransactionAnswer())
         case .completeCommit where commits, .completeAbort where !commits: return .accept
@@ -238,9 +238,9 @@ enum TransactionRules {
     ///
     /// | state | repeated abort | repeated commit | abort | commit |
     /// |---|---|---|---|---|
-    /// | Empty | fenced | fenced | new epoch | 48 |
-    /// | CompleteAbort | same answer | 48 | new epoch | 48 |
-    /// | CompleteCommit | 48 | same answer | new epoch | 48 |
+    /// | Empty | fenced | fenced | new epoch | invalid state |
+    /// | CompleteAbort | same answer | invalid state | new epoch | invalid state |
+    /// | CompleteCommit | invalid state | same answer | new epoch | invalid state |
     private static func endWithNewEpoch(
         _ current: TransactionMetadata,
         _ producer: ProducerIdentity,

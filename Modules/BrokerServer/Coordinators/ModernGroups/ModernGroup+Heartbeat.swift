@@ -107,7 +107,7 @@ extension ModernGroup {
             || member.subscription.pattern.map { patterns[$0]?.matches == nil } ?? false
         put(member, as: beat.memberID)
         var usual = context.timing.heartbeatInterval
-        // A member that is alone inherits nothing.
+        // A member that is alone never gets the partitions of another one that leaves.
         if members.count > 1, let quick = context.timing.quickInterval { usual = min(usual, quick) }
         return MemberAnswer(
             memberID: beat.memberID,

@@ -8,13 +8,13 @@ import RaftLog
 import RecordBatch
 import Telemetry
 
-/// Takes the held messages of one kind to where they belong when they are due: delayed ones into
-/// their partition, dead letters to the dead letter topic.
+/// Writes the held messages of one kind when they are due: delayed ones into their partition, dead
+/// letters to the dead letter topic.
 ///
 /// - Thread: the shard's event loop.
 /// - Invariant: every message of its kind is in `queue` or among the leader's busy ones. The queue
 ///   may name messages that have gone.
-final class HandOver {
+final class DueMessageWriter {
     private let kind: HeldMessage.Kind
     private unowned let leader: DelayLeader
     private var queue = DueQueue()
@@ -160,7 +160,7 @@ final class HandOver {
 
 // MARK: Delayed messages
 
-extension HandOver {
+extension DueMessageWriter {
     private func readDue(
         _ messages: [HeldMessage],
         _ reservation: DelayService.Reservation,
@@ -211,7 +211,7 @@ extension HandOver {
 
 // MARK: Dead letters
 
-extension HandOver {
+extension DueMessageWriter {
     private func readLetters(_ messages: [HeldMessage], _ reservation: DelayService.Reservation) {
         let (topic, number) = (leader.partition.topic, leader.partition.id)
         leader.partition.read(messages) { found in
