@@ -1,6 +1,6 @@
-// The one list of metric names. A name is added here and nowhere else, with its help text;
-// dashboards and alerts rely on it, so a name that has been released is never changed. It begins
-// with "martlet_"; "process_" names are those that every program has for Prometheus.
+// The one list of metric names. A name is added here or in a MetricNames+….swift, with its help
+// text. Dashboards and alerts rely on it, so a name that has been released is never changed. It
+// begins with "martlet_"; "process_" names are those that every program has for Prometheus.
 
 extension MetricName {
     // Inter-broker functions. Labels: side (client, server), type (CreateTopics), result (ok, ...).
@@ -373,48 +373,6 @@ extension MetricName {
         "Offset commits, by result."
     )
 
-    // Metadata and controllers.
-    /// The applied metadata version.
-    public static let metadataVersion = MetricName(
-        "martlet_metadata_version",
-        .gauge,
-        "Version of the cluster metadata applied here."
-    )
-    /// 1 on the controller leader.
-    public static let controllerLeader = MetricName(
-        "martlet_controller_leader",
-        .gauge,
-        "1 on the controller that leads, 0 elsewhere."
-    )
-    /// Brokers known.
-    ///
-    /// Label: state (online, offline).
-    public static let brokers = MetricName(
-        "martlet_brokers",
-        .gauge,
-        "Registered brokers by state."
-    )
-    /// Topics known.
-    public static let topics = MetricName(
-        "martlet_topics",
-        .gauge,
-        "Topics in the cluster metadata."
-    )
-    /// Differences that the reconciler has still to close.
-    public static let reconcilerPending = MetricName(
-        "martlet_reconciler_pending",
-        .gauge,
-        "Starts and stops of Raft groups that are still to be done."
-    )
-    /// Pushes of metadata.
-    ///
-    /// Label: result.
-    public static let metadataPushes = MetricName(
-        "martlet_metadata_pushes_total",
-        .counter,
-        "MetadataChanged pushes to brokers, by result."
-    )
-
     // Console.
     /// HTTP requests answered.
     ///
@@ -423,52 +381,6 @@ extension MetricName {
         "martlet_http_requests_total",
         .counter,
         "HTTP requests of the console listener by path and status."
-    )
-
-    // The process itself.
-    /// Log entries lost because the logger thread's ring was full.
-    public static let logEntriesDropped = MetricName(
-        "martlet_log_entries_dropped_total",
-        .counter,
-        "Log entries dropped because the logger's ring was full."
-    )
-    /// Series that the registry refused because a family was full.
-    public static let seriesDropped = MetricName(
-        "martlet_metric_series_dropped_total",
-        .counter,
-        "Series refused because their family already had its largest number."
-    )
-    /// The release that runs.
-    ///
-    /// Labels: daemon, version.
-    public static let buildInfo = MetricName(
-        "martlet_build_info",
-        .gauge,
-        "Always 1; its labels say which daemon this is and its version."
-    )
-    /// Resident memory.
-    public static let processResidentMemory = MetricName(
-        "process_resident_memory_bytes",
-        .gauge,
-        "Resident memory of the process."
-    )
-    /// CPU time.
-    public static let processCPU = MetricName(
-        "process_cpu_seconds_total",
-        .counter,
-        "User and system CPU time of the process."
-    )
-    /// Open files.
-    public static let processOpenFiles = MetricName(
-        "process_open_fds",
-        .gauge,
-        "Open file descriptors of the process."
-    )
-    /// Start time.
-    public static let processStartTime = MetricName(
-        "process_start_time_seconds",
-        .gauge,
-        "Unix time at which the process started to count."
     )
 
     /// Every family, in the order in which the text shows them.
