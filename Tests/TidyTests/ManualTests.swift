@@ -136,6 +136,9 @@ import Testing
         }
         #expect(counted.count > 40)
         #expect(described == Set(counted))
+        // A help text ends with a full stop, so a text that is cut off shows.
+        let page = try #require(try pages()["martlet-metrics.7"])
+        #expect(page.matches(of: /\.\s\((?:counter|gauge|histogram)/).count == counted.count)
     }
 
     @Test(arguments: ["brokerd.8", "controllerd.8"])
