@@ -135,7 +135,7 @@ enum ListOffsetsHandler {
     ) {
         guard low <= high else { return answer(.found(-1, -1, -1)) }
         let guess = guess ?? high
-        partition.findBatch(at: guess) { result in
+        findBatch(at: guess, in: partition) { result in
             switch result {
             case .success(let offset?) where guess == high:
                 findInBatch(guess, at: offset, partition, answer)
@@ -155,12 +155,51 @@ enum ListOffsetsHandler {
         _ partition: Partition,
         _ answer: @escaping (Finding) -> Void
     ) {
-        partition.findBatch(at: timestamp) { result in
+        findBatch(at: timestamp, in: partition) { result in
             switch result {
             case .success(let offset?): findInBatch(timestamp, at: offset, partition, answer)
             case .success: answer(.found(-1, -1, -1))
             case .failure(let error): answer(.failed(partition.readFailed(error)))
             }
+        }
+    }
+
+    /// Finds the batch that holds the first record at or after a time; deleted ones do not count.
+    ///
+    /// The log may begin within a batch, whose header still tells the times of deleted records.
+    private static func findBatch(
+        at timestamp: Int64,
+        in partition: Partition,
+        _ completion: @escaping (Result<Offset?, RaftLogError>) -> Void
+    ) {
+        partition.findBatch(at: timestamp) { result in
+            let start = partition.logStartOffset
+            guard case .success(let offset?) = result, offset < start else {
+                return completion(result)
+            }
+            let look = { @Sendable (batch: ByteBuffer) in
+                end(of: batch, ifOlderThan: timestamp, from: start)
+            }
+            partition.readCold(from: start, bytesMax: 1, look) { end in
+                // If the batch cannot be read, the next look into it says so.
+                guard case .success(let end?) = end else { return completion(result) }
+                partition.findBatch(at: timestamp, from: end, completion: completion)
+            }
+        }
+    }
+
+    /// The offset after a batch whose records from `start` on are all older than a time; else nil.
+    private static func end(
+        of batch: ByteBuffer,
+        ifOlderThan timestamp: Int64,
+        from start: Offset
+    ) -> Offset? {
+        batch.withUnsafeReadableBytes { bytes -> Offset? in
+            guard let header = RecordBatchHeader(bytes), header.appendTime == nil,
+                let records = records(in: bytes, header),
+                records.withUnsafeBytes({ search($0, header, timestamp, start) }) == nil
+            else { return nil }
+            return Offset(header.lastOffset.rawValue + 1)
         }
     }
 
@@ -214,12 +253,20 @@ enum ListOffsetsHandler {
             else {
                 return first
             }
-            let packed = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
-            let limit = RecordRules.decompressedBytesLeast
             // A batch that cannot be opened is given from its start on: clients skip what is older.
-            let records = try? CompressionCodec.records(packed, of: header, limit: limit)
+            let records = records(in: bytes, header)
             return records?.withUnsafeBytes { search($0, header, timestamp, start) } ?? first
         }
+    }
+
+    /// The records of a batch without compression; nil if it cannot be opened.
+    private static func records(
+        in batch: UnsafeRawBufferPointer,
+        _ header: RecordBatchHeader
+    ) -> [UInt8]? {
+        let packed = UnsafeRawBufferPointer(rebasing: batch[RecordBatchHeader.size...])
+        let limit = RecordRules.decompressedBytesLeast
+        return try? CompressionCodec.records(packed, of: header, limit: limit)
     }
 
     private static func search(

@@ -98,16 +98,19 @@ extension Partition {
     ///
     /// What is known of the segments tells in which one to look.
     ///
-    /// - Parameter completion: called on the event loop, perhaps before this returns.
+    /// - Parameters:
+    ///   - first: batches that end before this offset are passed over.
+    ///   - completion: called on the event loop, perhaps before this returns.
     func findBatch(
         at timestamp: Int64,
+        from first: Offset = 0,
         completion: @escaping (Result<Offset?, RaftLogError>) -> Void
     ) {
         guard let replica else { return completion(.failure(.unknownGroup(identity.group))) }
         guard let place = history.place(of: timestamp) else { return completion(.success(nil)) }
         replica.findBatch(
             at: timestamp,
-            from: max(place, logStartOffset),
+            from: max(place, logStartOffset, first),
             below: highWatermark,
             completion: completion
         )

@@ -1,6 +1,7 @@
 import KafkaProtocol
 import Model
 import NIOCore
+import RecordBatch
 import Testing
 
 @testable import BrokerServer
@@ -38,6 +39,31 @@ import Testing
         #expect(try await RetentionTests.delete(client, "t", before: 2) == (2, 0))
         let next = try await Self.offset(client, at: -3)
         #expect(next.offset == 5 && next.timestamp == 7_001)
+        try await broker.stop()
+    }
+
+    @Test func `the time of a deleted record does not count for the rest of its batch`()
+        async throws
+    {
+        let broker = try await RetentionTests.broker()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        for times in [[1_000, 9_000, 2_000, 3_000], [4_000], [8_000]] as [[Int64]] {
+            var builder = RecordBatchBuilder()
+            for time in times { builder.append(key: nil, value: [1], timestamp: time) }
+            _ = try await ServingTests.produce(client, "t", ByteBuffer(bytes: builder.build()))
+        }
+        #expect(try await RetentionTests.delete(client, "t", before: 2) == (2, 0))
+        // The time that is asked for, and the offset and the time that are found.
+        let cases: [(Int64, Int64, Int64)] = [
+            (0, 2, 2_000), (2_500, 3, 3_000), (3_500, 4, 4_000), (5_000, 5, 8_000),
+            (8_500, -1, -1), (-3, 5, 8_000),
+        ]
+        for (asked, offset, time) in cases {
+            let found = try await Self.offset(client, at: asked)
+            #expect(found.errorCode == 0)
+            #expect([found.offset, found.timestamp] == [offset, time], "at \(asked)")
+        }
         try await broker.stop()
     }
 
