@@ -1,6 +1,7 @@
 public import InterBrokerProtocol
 public import Metadata
 public import Model
+public import NIOCore
 
 /// The controllers, as the broker's handlers need them.
 ///
@@ -15,6 +16,15 @@ public protocol ControllerAccess: AnyObject {
     func ask<Request: InterBrokerRequest>(
         _ request: Request,
         for requester: Requester?,
+        completion: @escaping (Result<Request.Response, Refusal>) -> Void
+    )
+    /// Asks for a change that a client wants; while no controller leads, it waits for one.
+    ///
+    /// - Parameter time: how long the client waits for the answer.
+    func ask<Request: InterBrokerRequest>(
+        _ request: Request,
+        for requester: Requester?,
+        waiting time: TimeAmount,
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     )
     /// Asks each controller which certificates it uses.
@@ -32,11 +42,33 @@ extension ControllerAccess {
         completion([])
     }
 
+    /// Asks at once: right for controllers that always have a leader.
+    public func ask<Request: InterBrokerRequest>(
+        _ request: Request,
+        for requester: Requester?,
+        waiting time: TimeAmount,
+        completion: @escaping (Result<Request.Response, Refusal>) -> Void
+    ) {
+        ask(request, for: requester, completion: completion)
+    }
+
     /// Asks the controller leader for something that this broker itself wants.
     func ask<Request: InterBrokerRequest>(
         _ request: Request,
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     ) {
         ask(request, for: nil, completion: completion)
+    }
+}
+
+extension TimeAmount {
+    /// How long a change waits for a controller leader if its request names no timeout.
+    ///
+    /// That is enough for an election or a restart, and less than clients wait for an answer.
+    static let forControllers = TimeAmount.seconds(10)
+
+    /// The timeout that a request names, within the limits of 0 and 30 seconds.
+    static func timeout(_ milliseconds: Int32) -> TimeAmount {
+        .milliseconds(Int64(max(0, min(milliseconds, 30_000))))
     }
 }

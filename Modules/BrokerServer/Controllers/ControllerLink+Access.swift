@@ -31,19 +31,29 @@ public final class LinkAccess: ControllerAccess {
         for requester: Requester?,
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     ) {
+        ask(request, for: requester, waiting: .zero, completion: completion)
+    }
+
+    /// Asks the controller leader, and goes on looking for one while there is time.
+    public func ask<Request: InterBrokerRequest>(
+        _ request: Request,
+        for requester: Requester?,
+        waiting time: TimeAmount,
+        completion: @escaping (Result<Request.Response, Refusal>) -> Void
+    ) {
         eventLoop.preconditionInEventLoop()
         guard asking < Self.askingMax else {
             return completion(.failure(Refusal("too many requests to the controllers")))
         }
         asking += 1
         let bound = NIOLoopBound((self, completion), eventLoop: eventLoop)
-        let link = link
+        let (link, end) = (link, NIODeadline.now() + time)
         let eventLoop = eventLoop
         // The task ends when the answer comes or the deadline passes.
         Task {
             let result: Result<Request.Response, Refusal>
             do throws(InterBrokerError) {
-                result = .success(try await link.ask(request, for: requester))
+                result = .success(try await link.ask(request, for: requester, until: end))
             } catch {
                 if case .refused(let refusal) = error {
                     result = .failure(refusal)
@@ -72,6 +82,31 @@ public final class LinkAccess: ControllerAccess {
                 let askers = bound.value.certificateAskers
                 bound.value.certificateAskers = []
                 for asker in askers { asker(found) }
+            }
+        }
+    }
+}
+
+extension ControllerLink {
+    /// Asks again and again while no controller leads: then the request has had no effect.
+    fileprivate func ask<Request: InterBrokerRequest>(
+        _ request: Request,
+        for requester: Requester?,
+        until end: NIODeadline
+    ) async throws(InterBrokerError) -> Request.Response {
+        while true {
+            let start = NIODeadline.now()
+            do {
+                return try await ask(request, for: requester)
+            } catch {
+                switch error {
+                case .noControllerLeader: break
+                case .refused(let refusal) where refusal.isNotControllerLeader: break
+                default: throw error
+                }
+                // The client is to hear the reason before it gives up by itself.
+                let now = NIODeadline.now()
+                guard now + (now - start) < end, !Task.isCancelled else { throw error }
             }
         }
     }

@@ -121,7 +121,8 @@ extension AccessRuleHandlers {
         guard refusal == nil, !added.isEmpty, let controllers = broker.controllers else {
             return answer([])
         }
-        controllers.ask(AlterAccessRulesRequest(added: added), for: request.requester) { result in
+        let order = AlterAccessRulesRequest(added: added)
+        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
             answer((try? result.get())?.added ?? [])
         }
     }
@@ -161,7 +162,7 @@ extension AccessRuleHandlers {
             return answer([])
         }
         let order = AlterAccessRulesRequest(removed: wanted)
-        controllers.ask(order, for: request.requester) { result in
+        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
             answer((try? result.get())?.removed ?? [])
         }
     }

@@ -112,7 +112,7 @@ enum AlterConfigsHandlers {
             resources: changes.map(\.change),
             validateOnly: validateOnly
         )
-        controllers.ask(order, for: request.requester) { result in
+        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
             for (number, (place, _)) in changes.enumerated() {
                 switch result {
                 case .success(let response) where number < response.resources.count:
@@ -193,9 +193,10 @@ private struct Alteration {
                 change.removed.append(step.key)
                 continue
             }
-            guard let value = step.value else {
+            guard let given = step.value else {
                 throw ConfigRefusal(.invalidRequest, "\(step.key) needs a value.")
             }
+            guard let value = plain(given, of: step.key) else { continue }
             change.set[step.key] =
                 operation == .set
                 ? value : try list(step.key, operation, value, in: metadata.cluster)
@@ -210,6 +211,12 @@ private struct Alteration {
                 .filter { change.set[$0] == nil }
         }
         return change
+    }
+
+    /// A value as it is stored; nil if there is nothing to store.
+    private func plain(_ value: String, of key: String) -> String? {
+        guard isBroker || isGroup else { return ConfigSpelling.plain(value, ofTopicKey: key) }
+        return ConfigSpelling.plain(value, isBroker ? BrokerConfig.named(key)?.values.kind : nil)
     }
 
     /// A list with texts added or taken away.

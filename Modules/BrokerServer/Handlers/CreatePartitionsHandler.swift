@@ -47,13 +47,14 @@ enum CreatePartitionsHandler {
         guard let controllers = broker.controllers, !topics.isEmpty else {
             return answer(request, body, refused)
         }
-        let timeout = max(0, body.timeoutMs)
+        let timeout = TimeAmount.timeout(body.timeoutMs)
         let order = ControllerCreatePartitionsRequest(
             topics: topics.map { increase($0, broker) },
             validateOnly: body.validateOnly,
-            timeoutMs: timeout
+            timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.ask(order, for: request.requester) { [refused, topics] result in
+        controllers.ask(order, for: request.requester, waiting: timeout) {
+            [refused, topics] result in
             switch result {
             case .failure(let refusal):
                 let code = KafkaError.requestTimedOut.rawValue
@@ -71,7 +72,7 @@ enum CreatePartitionsHandler {
                 }
                 broker.metadata.wait(
                     for: { grown.allSatisfy { areServed($0, broker) } },
-                    atMost: .milliseconds(Int64(min(timeout, 30_000))),
+                    atMost: timeout,
                     then: { answer(request, body, results) }
                 )
             }

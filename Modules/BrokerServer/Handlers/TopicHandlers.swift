@@ -20,13 +20,13 @@ enum TopicHandlers {
         guard !topics.isEmpty, let controllers = broker.controllers else {
             return answer(broker, request, body, refused, [:])
         }
-        let timeout = max(0, body.timeoutMs)
+        let timeout = TimeAmount.timeout(body.timeoutMs)
         let order = ControllerCreateTopicsRequest(
             topics: topics,
             validateOnly: body.validateOnly,
-            timeoutMs: timeout
+            timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.ask(order, for: request.requester) { result in
+        controllers.ask(order, for: request.requester, waiting: timeout) { result in
             switch result {
             case .failure(let refusal):
                 for topic in topics where refused[topic.name] == nil {
@@ -44,7 +44,7 @@ enum TopicHandlers {
                 }
                 broker.metadata.wait(
                     for: { names.allSatisfy { broker.leaders.areKnown(of: $0) } },
-                    atMost: .milliseconds(Int64(min(timeout, 30_000))),
+                    atMost: timeout,
                     then: { answer(broker, request, body, refused, created) }
                 )
             }
@@ -154,7 +154,10 @@ enum TopicHandlers {
             partitions,
             replicas: replicas,
             configs: Dictionary(
-                topic.configs.compactMap { config in config.value.map { (config.name, $0) } },
+                topic.configs.compactMap { config in
+                    config.value.flatMap { ConfigSpelling.plain($0, ofTopicKey: config.name) }
+                        .map { (config.name, $0) }
+                },
                 uniquingKeysWith: { $1 }
             )
         )
@@ -265,17 +268,17 @@ extension TopicHandlers {
             )
         }
         guard let controllers = broker.controllers, allowed > 0 else { return answer(postponed) }
-        let timeout = Int64(max(0, min(body.timeoutMs, 30_000)))
+        let timeout = TimeAmount.timeout(body.timeoutMs)
         let order = ControllerDeleteTopicsRequest(
             topics: Array(rest[..<allowed]),
             force: body.force ? true : nil
         )
-        controllers.ask(order, for: request.requester) { result in
+        controllers.ask(order, for: request.requester, waiting: timeout) { result in
             guard case .success(let response) = result else { return answer([]) }
             let gone = response.topics.filter { $0.errorCode == 0 }.map(\.topicID)
             broker.metadata.wait(
                 for: { gone.allSatisfy { broker.metadata.topic($0) == nil } },
-                atMost: .milliseconds(timeout),
+                atMost: timeout,
                 then: { answer(response.topics + postponed) }
             )
         }

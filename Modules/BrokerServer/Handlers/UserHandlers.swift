@@ -183,7 +183,8 @@ extension UserHandlers {
         let silence = Failure(error: .requestTimedOut, message: "the controllers did not answer")
         changes.settle(users, silence)
         guard let controllers = broker.controllers else { return changes.answer(request) }
-        controllers.ask(AlterUsersRequest(users: users), for: request.requester) { result in
+        let order = AlterUsersRequest(users: users)
+        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
             if case .success(let response) = result {
                 for (user, result) in zip(users, response.users) {
                     let error = KafkaError(rawValue: result.errorCode) ?? .unknownServerError

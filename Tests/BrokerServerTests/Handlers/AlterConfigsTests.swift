@@ -53,6 +53,43 @@ struct AlterConfigsTests {
         try await broker.reference.run { $0.metadata.topic(named: "t")?.configs.entries ?? [] }
     }
 
+    @Test func `values are taken in the spellings that Kafka takes`() async throws {
+        let broker = try await TestBroker.start()
+        var topic = CreateTopicsRequest.CreatableTopic()
+        (topic.name, topic.numPartitions, topic.replicationFactor) = ("t", 1, 1)
+        let given = [
+            "cleanup.policy": "compact, delete", "preallocate": "True",
+            "remote.storage.enable": "False", "local.retention.ms": "-2",
+        ]
+        topic.configs = given.map { key, value in
+            var config = CreateTopicsRequest.CreatableTopic.CreatableTopicConfig()
+            (config.name, config.value) = (key, value)
+            return config
+        }
+        var request = CreateTopicsRequest()
+        (request.topics, request.timeoutMs) = ([topic], 10_000)
+        _ = try await broker.client().call(.createTopics, 7, request, CreateTopicsResponse.self)
+        #expect(try await Self.configs(broker).map(\.value) == ["compact,delete", "true"])
+        let changed = try await Self.alter(
+            broker,
+            Self.resource(
+                "t",
+                ("cleanup.policy", 3, " compact"),
+                ("preallocate", 0, "FALSE"),
+                ("retention.ms", 0, " 5000\n"),
+                ("leader.replication.throttled.replicas", 0, "")
+            )
+        )
+        #expect(changed.codes == [0])
+        #expect(changed.configs.map(\.value) == ["delete", "false", "5000"])
+        try await broker.stop()
+    }
+
+    @Test func `what Martlet lacks is not dropped when it is switched on`() {
+        #expect(ConfigSpelling.plain("true", ofTopicKey: "remote.storage.enable") == "true")
+        #expect(ConfigSpelling.plain(" Dead ", ofTopicKey: "martlet.dead.letter.topic") == "Dead")
+    }
+
     @Test func `keys are set and returned to their defaults, others stay`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")

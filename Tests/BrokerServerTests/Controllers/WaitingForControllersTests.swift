@@ -1,0 +1,112 @@
+import Disk
+import InterBroker
+import InterBrokerProtocol
+import LogCapture
+import Model
+import NIOCore
+import Synchronization
+import Testing
+
+@testable import BrokerServer
+
+/// Changes that clients want while the controllers have no leader.
+@Suite(.timeLimit(.minutes(1))) struct WaitingForControllersTests {
+    /// A controller that refuses the first connections, and then leads.
+    private final class Controller: InterBrokerCommunicator {
+        let refusalsLeft: Atomic<Int>
+        let losesAnswers: Bool
+        let orders = Atomic(0)
+
+        init(refusals: Int, losesAnswers: Bool = false) {
+            refusalsLeft = Atomic(refusals)
+            self.losesAnswers = losesAnswers
+        }
+
+        func send<Request: InterBrokerRequest>(
+            _ request: Request,
+            to target: InterBrokerTarget
+        ) async throws(InterBrokerError) -> Request.Response {
+            guard refusalsLeft.subtract(1, ordering: .relaxed).oldValue <= 0 else {
+                throw .connectFailed(address: target.address, reason: "connection refused")
+            }
+            var found = ControllerDiscoverResponse(
+                leaderID: 1,
+                leaderAddress: target.address,
+                epoch: 1,
+                members: [:]
+            )
+            found.clusterID = TestController.cluster
+            if let answer = found as? Request.Response { return answer }
+            orders.add(1, ordering: .relaxed)
+            guard !losesAnswers,
+                let answer = ControllerDeleteTopicsResponse(topics: []) as? Request.Response
+            else { throw .connectionClosed(address: target.address) }
+            return answer
+        }
+
+        func send<Request: InterBrokerRequest>(
+            batch requests: [Request],
+            to target: InterBrokerTarget
+        ) async -> [Result<Request.Response, InterBrokerError>] { [] }
+    }
+
+    /// Asks the controller for a change; nil if it is made, else the reason.
+    private static func ask(
+        _ controller: Controller,
+        waiting time: TimeAmount
+    ) async throws -> String? {
+        let broker = try await TestBroker.start()
+        let (files, executor) = (MemoryFiles(), ThreadExecutor(name: "state"))
+        try files.makeDirectory("/state")
+        let state = try BrokerStateFile.open(
+            directory: "/state",
+            broker: 1,
+            files: files,
+            executor: executor
+        )
+        try await state.save(TestController.cluster)
+        var configuration = ControllerLink.Configuration(
+            broker: 1,
+            controllers: [InterBrokerTarget(id: 1, address: "c1:9190")],
+            registration: RegisterBrokerRequest(
+                clientHost: "b1",
+                clientPort: 9092,
+                peerAddress: "b1:9192",
+                directoryID: DirectoryID(UniqueID(high: 1, low: 1)),
+                session: SessionID(UniqueID(high: 2, low: 2))
+            )
+        )
+        configuration.retryInterval = .milliseconds(1)
+        let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
+            controller
+        }
+        let reason = await broker.reference.wait {
+            (broker, done: @escaping @Sendable (String) -> Void) in
+            let access: any ControllerAccess = LinkAccess(link: link, eventLoop: broker.eventLoop)
+            access.ask(ControllerDeleteTopicsRequest(topics: []), for: nil, waiting: time) {
+                guard case .failure(let refusal) = $0 else { return done("") }
+                done(refusal.description)
+            }
+        }
+        try await broker.stop()
+        executor.stop()
+        return reason == "" ? nil : reason
+    }
+
+    @Test func `a change waits until a controller leads`() async throws {
+        let controller = Controller(refusals: 35)
+        #expect(try await Self.ask(controller, waiting: .seconds(30)) == nil)
+        #expect(controller.orders.load(ordering: .relaxed) == 1)
+    }
+
+    @Test func `when the time is over, the client hears that none leads`() async throws {
+        let reason = try await Self.ask(Controller(refusals: .max), waiting: .milliseconds(50))
+        #expect(reason?.contains("no controller leader answers") == true)
+    }
+
+    @Test func `a change that may have been made is not asked for again`() async throws {
+        let controller = Controller(refusals: 15, losesAnswers: true)
+        #expect(try await Self.ask(controller, waiting: .seconds(30)) != nil)
+        #expect(controller.orders.load(ordering: .relaxed) == 1)
+    }
+}
