@@ -265,6 +265,12 @@ extension ClusterController {
                 )
             }
             assignments = try TopicValidation.validate(given, from: count, in: metadata)
+            guard assignments.allSatisfy({ $0.count == topic.replicationFactor }) else {
+                throw RequestFailure(
+                    .invalidReplicaAssignment,
+                    "New partitions need \(topic.replicationFactor) replicas, like the old ones."
+                )
+            }
         } else {
             assignments = try place(added, replicas: topic.replicationFactor, metadata)
         }
@@ -362,8 +368,16 @@ extension ClusterController {
         }
         // Only the new values are checked: an earlier release may have accepted the others.
         let set = TopicConfigs(change.set.map { ConfigEntry($0.key, $0.value) })
+        var checked = set
+        // These two must fit each other, also if only one of them is changed.
+        let lags = [TopicConfig.minCompactionLagMs.name, TopicConfig.maxCompactionLagMs.name]
+        if lags.contains(where: { set[$0] != nil }) {
+            for key in lags where set[key] == nil && !change.removed.contains(key) {
+                checked[key] = topic.configs[key]
+            }
+        }
         if let refusal = TopicConfig.refusal(
-            of: set,
+            of: checked,
             isInternal: topic.name.isInternal,
             featureLevel: store.metadata.featureLevel
         ) {

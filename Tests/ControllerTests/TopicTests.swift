@@ -297,6 +297,46 @@ import Testing
         #expect(topic.configs.minInsyncReplicas == 2)
     }
 
+    @Test func `new partitions have as many replicas as the old ones`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1)
+        let controller = world.controller
+        let more = try await world.whileTicking {
+            try await controller.createPartitions(
+                ControllerCreatePartitionsRequest(topics: [
+                    PartitionIncrease(name: "orders", count: 2, assignments: ["1": [3]]),
+                    PartitionIncrease(name: "orders", count: 2, assignments: ["1": [3, 1, 2]]),
+                ])
+            )
+        }
+        #expect(more.topics.map(\.errorCode) == [39, 0])
+    }
+
+    @Test func `a new compaction lag must fit the one that the topic has`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1)
+        let controller = world.controller
+        let (least, most) = ("min.compaction.lag.ms", "max.compaction.lag.ms")
+        let altered = try await world.whileTicking {
+            try await controller.alterConfigs(
+                ControllerAlterConfigsRequest(resources: [
+                    ConfigChange(resourceType: 2, name: "orders", set: [least: "1000"]),
+                    ConfigChange(resourceType: 2, name: "orders", set: [most: "10"]),
+                    ConfigChange(
+                        resourceType: 2,
+                        name: "orders",
+                        set: [most: "10"],
+                        removed: [least]
+                    ),
+                    ConfigChange(resourceType: 2, name: "orders", set: [least: "11"]),
+                ])
+            )
+        }
+        #expect(altered.resources.map(\.errorCode) == [0, 40, 0, 40])
+    }
+
     @Test func `topics that are created at the same time are spread over the brokers`() async throws
     {
         let world = await World()
