@@ -393,6 +393,21 @@ enum BrokerLogLines {
         logger.info("The controllers are \(list) from now on")
     }
 
+    static func strangeController(
+        _ controller: InterBrokerTarget,
+        theirs: ClusterID,
+        ours: ClusterID,
+        _ logger: Logger
+    ) {
+        logger.error(
+            """
+            Controller \(controller.id) at \(controller.address) belongs to cluster \(theirs), \
+            and this broker to \(ours): it is not obeyed
+            """,
+            metadata: ["message-id": "\(MessageID.clusterMismatch)"]
+        )
+    }
+
     static func wrongCluster(ours: ClusterID, theirs: ClusterID, _ logger: Logger) {
         logger.critical(
             """

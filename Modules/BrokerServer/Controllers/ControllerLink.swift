@@ -66,6 +66,8 @@ public actor ControllerLink {
     let state: BrokerStateFile
     private let makeCommunicator: MakeCommunicator
     private var leader: InterBrokerTarget?
+    /// The addresses of ``controllers`` at which one of another cluster has answered.
+    private var strangers: [String: ClusterID] = [:]
     /// Whether this run of the process is registered with the current leader.
     var isRegistered = false
     private let lastStanding = Mutex(ClusterHealth.Controllers.led)
@@ -172,10 +174,7 @@ public actor ControllerLink {
         attempts: Int = 10,
         within limit: Duration? = nil
     ) async throws(InterBrokerError) -> Request.Response {
-        let leaderless = InterBrokerError.noControllerLeader(
-            addresses: controllers.map(\.address).joined(separator: ", ")
-        )
-        var last = leaderless
+        var last: InterBrokerError?
         for attempt in 0..<attempts {
             if attempt > 0 { try? await Task.sleep(for: configuration.retryInterval) }
             guard !Task.isCancelled else { break }
@@ -196,10 +195,14 @@ public actor ControllerLink {
                 guard await mayAskAgain(error, target) else { throw error }
                 // A leader that cannot be reached counts as none, even if other controllers still
                 // name it.
-                if case .connectFailed = error { last = leaderless }
+                if case .connectFailed = error { last = nil }
+                if case .refused(let refusal) = error, refusal.isFromAnotherCluster { last = nil }
             }
         }
-        throw last
+        let addresses = controllers.map {
+            strangers[$0.address] == nil ? $0.address : "\($0.address) (of another cluster)"
+        }
+        throw last ?? .noControllerLeader(addresses: addresses.joined(separator: ", "))
     }
 
     /// Learns from an error about the controller that was asked, and says whether the request may
@@ -209,6 +212,9 @@ public actor ControllerLink {
         case .refused(let refusal) where refusal.isNotControllerLeader:
             forgetLeader(asked)
             adopt(refusal.leaderID, refusal.leaderAddress)
+            return true
+        case .refused(let refusal) where refusal.isFromAnotherCluster:
+            forgetLeader(asked)
             return true
         case .missingAddress, .connectFailed:
             forgetLeader(asked)
@@ -234,40 +240,67 @@ public actor ControllerLink {
         leader = InterBrokerTarget(id: id.rawValue, address: address)
     }
 
-    /// The known leader, or else the newest one that the controllers name.
+    /// The known leader, or else the newest one that the controllers of this cluster name.
     private func findLeader() async -> InterBrokerTarget? {
         if let leader { return leader }
+        var answers: [Discovery] = []
+        var found: [String: ClusterID] = [:]
+        for (controller, answer) in await discover() {
+            guard case .success(let told) = answer, let theirs = otherCluster(told) else {
+                answers.append(answer)
+                continue
+            }
+            found[controller.address] = theirs
+            if strangers[controller.address] != theirs, let ours = state.clusterID {
+                BrokerLogLines.strangeController(controller, theirs: theirs, ours: ours, logger)
+            }
+        }
+        // Another call may have found it meanwhile.
+        if leader == nil {
+            let known = answers.compactMap { try? $0.get() }.filter { $0.leaderAddress != nil }
+            if let newest = known.max(by: { $0.epoch < $1.epoch }) {
+                adopt(newest.leaderID, newest.leaderAddress)
+            }
+        }
+        // Where a leader was found, the others were not waited for.
+        strangers = leader == nil ? found : strangers.merging(found) { $1 }
+        if leader == nil { logUnreachable(answers) }
+        return leader
+    }
+
+    private typealias Discovery = Result<ControllerDiscoverResponse, InterBrokerError>
+
+    /// Asks all controllers at once who leads, until the leader itself answers.
+    private func discover() async -> [(InterBrokerTarget, Discovery)] {
         let communicator = communicator(within: configuration.patience)
-        let answers = await withTaskGroup(
-            of: Result<ControllerDiscoverResponse, InterBrokerError>.self
-        ) { group in
+        return await withTaskGroup(of: (InterBrokerTarget, Discovery).self) { group in
             for controller in controllers {
                 group.addTask {
                     do throws(InterBrokerError) {
-                        return .success(
-                            try await communicator.send(ControllerDiscoverRequest(), to: controller)
-                        )
+                        let request = ControllerDiscoverRequest()
+                        let answer = try await communicator.send(request, to: controller)
+                        return (controller, .success(answer))
                     } catch {
-                        return .failure(error)
+                        return (controller, .failure(error))
                     }
                 }
             }
-            var answers: [Result<ControllerDiscoverResponse, InterBrokerError>] = []
+            var answers: [(InterBrokerTarget, Discovery)] = []
             for await answer in group {
                 answers.append(answer)
                 // Controllers on machines that are gone need not be waited for.
-                if case .success(let found) = answer, isLeader(found) { group.cancelAll() }
+                if case .success(let found) = answer.1, isLeader(found) { group.cancelAll() }
             }
             return answers
         }
-        // Another call may have found it meanwhile.
-        if let leader { return leader }
-        let known = answers.compactMap { try? $0.get() }.filter { $0.leaderAddress != nil }
-        if let newest = known.max(by: { $0.epoch < $1.epoch }) {
-            adopt(newest.leaderID, newest.leaderAddress)
-        }
-        if leader == nil { logUnreachable(answers) }
-        return leader
+    }
+
+    /// The cluster of a controller, if that is not the cluster of this broker.
+    ///
+    /// A controller that has lost its data may have begun a new cluster, and leads that one.
+    private nonisolated func otherCluster(_ answer: ControllerDiscoverResponse) -> ClusterID? {
+        guard let ours = state.clusterID, answer.clusterID != ours else { return nil }
+        return answer.clusterID
     }
 
     /// What each controller says of its certificates, in order of their numbers.
@@ -299,15 +332,15 @@ public actor ControllerLink {
     /// Whether a controller says that it leads itself, and none that is newer was heard of.
     private nonisolated func isLeader(_ answer: ControllerDiscoverResponse) -> Bool {
         answer.controllerID != nil && answer.controllerID == answer.leaderID
-            && answer.epoch >= state.controllerEpoch
+            && answer.epoch >= state.controllerEpoch && otherCluster(answer) == nil
     }
 
-    private func logUnreachable(_ answers: [Result<ControllerDiscoverResponse, InterBrokerError>]) {
+    private func logUnreachable(_ answers: [Discovery]) {
         let isAnswered = answers.contains { (try? $0.get()) != nil }
         let before = standing
         note(isAnswered ? .leaderless : .unreachable)
         guard before != .leaderless, before != .unreachable else { return }
-        var reason = "they know no leader"
+        var reason = answers.isEmpty ? "all are of another cluster" : "they know no leader"
         for answer in answers {
             if case .failure(let error) = answer { reason = error.description }
         }
@@ -332,4 +365,9 @@ public actor ControllerLink {
             return false
         }
     }
+}
+
+extension Refusal {
+    /// Whether the daemon that was asked belongs to another cluster than the one that asks.
+    fileprivate var isFromAnotherCluster: Bool { error.hasPrefix("wrong cluster ID ") }
 }

@@ -32,6 +32,8 @@ import Testing
             /// Where the leader is, and who takes requests and says nothing.
             let leader = Mutex("c1:9190")
             let silent = Mutex("")
+            /// Where a controller of another cluster leads.
+            let stranger = Mutex("")
         }
 
         func send<Request: InterBrokerRequest>(
@@ -44,6 +46,17 @@ import Testing
             if target.address == seen.silent.withLock({ $0 }) {
                 try? await Task.sleep(for: limit ?? .seconds(86_400))
                 throw .deadlineExceeded(address: target.address)
+            }
+            if target.address == seen.stranger.withLock({ $0 }) {
+                let found = ControllerDiscoverResponse(
+                    controllerID: 1,
+                    clusterID: ClusterID(UniqueID(high: 66, low: 66)),
+                    leaderID: 1,
+                    leaderAddress: target.address,
+                    epoch: 9
+                )
+                if let found = found as? Request.Response { return found }
+                throw .refused(Refusal("wrong cluster ID 1: this is cluster 66"))
             }
             seen.types.withLock { $0.append(Request.type) }
             let answer: Any
@@ -201,6 +214,35 @@ import Testing
         while registrations() == 1 { await Task.yield() }
         work.cancel()
         await work.value
+        try await broker.stop()
+        executor.stop()
+    }
+
+    @Test func `a controller that has begun another cluster is not taken for the leader`()
+        async throws
+    {
+        let broker = try await TestBroker.start()
+        let files = MemoryFiles()
+        try files.makeDirectory("/state")
+        let executor = ThreadExecutor(name: "state")
+        let state = try Self.open(files, executor)
+        try await state.save(TestController.cluster)
+        let seen = Controllers.Seen()
+        let link = Self.makeLink(broker, state, seen) {
+            $0.controllers.append(InterBrokerTarget(id: 2, address: "c2:9190"))
+        }
+        let request = ControllerCreateTopicsRequest(topics: [])
+        _ = try await link.ask(request)
+        // The known leader comes back with other data, and its successor leads an older epoch.
+        seen.stranger.withLock { $0 = "c1:9190" }
+        seen.leader.withLock { $0 = "c2:9190" }
+        _ = try await link.ask(request)
+        #expect(await link.leaderAddress == "c2:9190")
+        let alone = Self.makeLink(broker, state, seen) { _ in }
+        let nobody = InterBrokerError.noControllerLeader(addresses: "c1:9190 (of another cluster)")
+        await #expect(throws: nobody) { try await alone.ask(request, attempts: 3) }
+        let lines = broker.log.texts.filter { $0.contains("1 at c1:9190 belongs to cluster") }
+        #expect(lines.count == 2, "once for each link")
         try await broker.stop()
         executor.stop()
     }
