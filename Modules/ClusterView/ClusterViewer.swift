@@ -124,13 +124,7 @@ struct Survey: Sendable {
 
     /// Whether groups may be missing in what these brokers have listed.
     func mayLackGroups(listedBy brokers: Set<Int32>) -> Bool {
-        func lacksLeader(_ topic: TopicDescription) -> Bool {
-            topic.partitions.contains { !brokers.contains($0.leader) }
-        }
-        if let offsets = topic("__consumer_offsets") { return lacksLeader(offsets) }
-        // Who may not see which brokers coordinate has to go by the other topics.
-        return cluster.brokers.contains { !brokers.contains($0.id) }
-            || cluster.topics.contains(where: lacksLeader)
+        cluster.mayLackGroups(listedBy: brokers)
     }
 
     func leader(of name: PartitionName) -> Address? {

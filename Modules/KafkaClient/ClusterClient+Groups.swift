@@ -9,6 +9,17 @@ extension ClusterClient {
         try await groupsAndBrokers().groups
     }
 
+    /// The groups by name, and whether some may be missing since their coordinator is away.
+    public func groupsAndGap() async throws(KafkaClientError) -> (
+        groups: [ListedGroup], mayLackSome: Bool
+    ) {
+        // A coordinator may go or come while the brokers are asked.
+        let before = try await describe(topics: nil)
+        let (groups, brokers) = try await groupsAndBrokers()
+        let after = try await describe(topics: nil)
+        return (groups, [before, after].contains { $0.mayLackGroups(listedBy: brokers) })
+    }
+
     /// The groups by name, and the brokers that have answered.
     public func groupsAndBrokers() async throws(KafkaClientError) -> (
         groups: [ListedGroup], brokers: Set<Int32>
@@ -364,5 +375,19 @@ extension Address {
     /// An address from an answer; a number that is no port becomes 0, where nobody answers.
     fileprivate init(_ host: String, _ port: Int32) {
         self.init(host: host, port: Int(UInt16(exactly: port) ?? 0))
+    }
+}
+
+extension ClusterDescription {
+    /// Whether groups may be missing in what these brokers have listed; needs all topics.
+    public func mayLackGroups(listedBy answered: Set<Int32>) -> Bool {
+        func lacksLeader(_ topic: TopicDescription) -> Bool {
+            topic.partitions.contains { !answered.contains($0.leader) }
+        }
+        if let offsets = topics.first(where: { $0.name == "__consumer_offsets" }) {
+            return lacksLeader(offsets)
+        }
+        // Who may not see which brokers coordinate has to go by the other topics.
+        return brokers.contains { !answered.contains($0.id) } || topics.contains(where: lacksLeader)
     }
 }

@@ -26,6 +26,8 @@ final class BackupRun: Sendable {
     private let client: ClusterClient
     private let folder: BackupFolder
     private let state: Mutex<State>
+    /// What groups had committed at the backup before this one.
+    private let earlierCommits: [BackupManifest.Commit]
 
     /// Reads what an earlier run has left.
     init(_ client: ClusterClient, _ folder: BackupFolder) throws(BackupError) {
@@ -35,6 +37,7 @@ final class BackupRun: Sendable {
         var manifest =
             folder.exists ? try folder.manifest() : BackupManifest(cluster: "", time: now)
         manifest.time = now
+        earlierCommits = manifest.commits
         state = Mutex(State(manifest: manifest))
     }
 
@@ -258,7 +261,19 @@ final class BackupRun: Sendable {
     func copyCommits() async throws {
         let topics = state.withLock { $0.topics }
         var manifest = state.withLock { $0.manifest }
-        for group in try await client.groups() where group.kind != .share {
+        let (groups, mayLackSome) = try await client.groupsAndGap()
+        if mayLackSome {
+            // A group that is not listed may still exist: its old offsets are better than none.
+            let listed = Set(groups.map(\.name))
+            manifest.commits += earlierCommits.filter {
+                topics.contains($0.topic) && !listed.contains($0.group)
+            }
+            Terminal.say(
+                "martlet backup: not all coordinators of groups answer; their groups keep the "
+                    + "offsets of the backup before, if they had any. See `martlet cluster doctor`"
+            )
+        }
+        for group in groups where group.kind != .share {
             let offsets = try await client.offsets(ofGroup: group.name)
             for (name, committed) in offsets where topics.contains(name.topic) {
                 manifest.commits.append(

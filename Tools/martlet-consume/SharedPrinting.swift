@@ -74,6 +74,8 @@ final class SharedPrinting: Sendable {
             return source
         }
         defer { for source in signals { source.cancel() } }
+        let watch = Task { try await tellOfDeadLetters() }
+        defer { watch.cancel() }
         var failure: (any Error)?
         do {
             try await print(events, of: consumer, partitions) { input.yield(.lookAtLag) }
@@ -82,6 +84,16 @@ final class SharedPrinting: Sendable {
         }
         await consumer.close()
         if let failure { throw failure }
+    }
+
+    /// Says once that dead letters wait: they are not done, so `--exit` waits for them, too.
+    private func tellOfDeadLetters() async throws {
+        while true {
+            if let line = await client.waitingDeadLetters(in: [topic]).first {
+                return Terminal.say("martlet consume: \(line)")
+            }
+            try await Task.sleep(for: .seconds(5))
+        }
     }
 
     private func print(

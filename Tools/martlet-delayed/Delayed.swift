@@ -87,8 +87,13 @@ struct List: ToolCommand {
     }
 
     func perform() async throws {
-        let listing = try await cluster.withClient("martlet-delayed") { try await read($0) }
-        if output.isJSON(cluster) { return try Terminal.put(json: listing) }
+        let isJSON = output.isJSON(cluster)
+        let (listing, letters) = try await cluster.withClient("martlet-delayed") { client in
+            let listing = try await read(client)
+            let letters = isJSON ? [] : await client.waitingDeadLetters(in: [topic.topic])
+            return (listing, letters)
+        }
+        if isJSON { return try Terminal.put(json: listing) }
         var table = TextTable(
             ["partition", "id", "state", "due", "bytes", "name", "key"],
             rightAligned: [0, 1, 4]
@@ -102,6 +107,7 @@ struct List: ToolCommand {
         }
         if !listing.messages.isEmpty { print(table.text, terminator: "") }
         print("\(listing.delayed) delayed, \(listing.prepared) prepared, \(listing.dead) dead")
+        for line in letters { print("with those of share groups, \(line)") }
     }
 
     private func read(_ client: ClusterClient) async throws -> Listing {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KafkaClient
+import KafkaProtocol
 import Model
 import ToolSupport
 
@@ -37,10 +38,11 @@ struct Describe: ToolCommand {
         try await cluster.withClient("martlet-group") { client in
             let wanted: [(String, GroupKind?)] =
                 names.isEmpty
-                ? try await client.groups().map { ($0.name, $0.kind) } : names.map { ($0, nil) }
+                ? try await client.listedGroups().map { ($0.name, $0.kind) }
+                : names.map { ($0, nil) }
             var reports: [GroupReport] = []
             for (name, kind) in wanted {
-                let report = try await GroupReport.of(name, kind, client)
+                let report = try await Self.report(of: name, kind, client)
                 if report.group.isAbsent, report.partitions.isEmpty {
                     // One of the list may have gone meanwhile.
                     if names.isEmpty { continue }
@@ -56,6 +58,25 @@ struct Describe: ToolCommand {
                 if place > 0 { print() }
                 Self.show(report)
             }
+            let queues = reports.filter { $0.group.kind == .share && $0.lag != 0 }
+            let topics = queues.flatMap { $0.partitions.map(\.name.topic) }
+            for line in await client.waitingDeadLetters(in: Set(topics)) { print(line) }
+        }
+    }
+
+    private static func report(
+        of name: String,
+        _ kind: GroupKind?,
+        _ client: ClusterClient
+    ) async throws -> GroupReport {
+        do {
+            return try await GroupReport.of(name, kind, client)
+        } catch KafkaClientError.refused(.coordinatorNotAvailable, _) {
+            throw ToolFailure(
+                .refused,
+                "no broker coordinates group '\(name)' now",
+                advice: "`martlet cluster doctor` says why."
+            )
         }
     }
 

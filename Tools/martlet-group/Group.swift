@@ -47,7 +47,7 @@ struct List: ToolCommand {
 
     func perform() async throws {
         let known = try await cluster.withClient("martlet-group") { client in
-            try await client.groups()
+            try await client.listedGroups()
         }
         let wanted = Set(state.map { $0.lowercased() })
         let groups = known.filter { wanted.isEmpty || wanted.contains($0.state.lowercased()) }
@@ -151,6 +151,20 @@ struct Delete: ToolCommand {
             print("deleted the offsets of group '\(name)' in topic '\(topic)'")
         }
         return topics.compactMap { refused[$0] }.map { (name, $0) }
+    }
+}
+
+extension ClusterClient {
+    /// All groups; says so if some may be missing.
+    func listedGroups() async throws -> [ListedGroup] {
+        let (groups, mayLackSome) = try await groupsAndGap()
+        if mayLackSome {
+            Terminal.say(
+                "martlet group: warning: groups may be missing, since not all coordinators "
+                    + "answer; `martlet cluster doctor` says why"
+            )
+        }
+        return groups
     }
 }
 

@@ -45,6 +45,20 @@ func warnOfAcksAll(_ topic: TopicDescription, _ config: [TopicSetting]) {
     Terminal.say("martlet topic: warning: '\(topic.name)' is not writable \(remark)")
 }
 
+/// Says so if the dead letter topic that is named does not exist: the cluster takes that.
+func warnOfDeadLetterTopic(_ config: [TopicSetting], _ client: ClusterClient) async {
+    guard let target = config.last(where: { $0.name == "martlet.dead.letter.topic" })?.value,
+        !target.isEmpty, let cluster = try? await client.describe(topics: [target]),
+        cluster.topics.contains(where: \.isUnknown)
+    else { return }
+    Terminal.say(
+        """
+        martlet topic: warning: the dead letter topic '\(target)' does not exist, and messages \
+        that are given up will wait for it: martlet topic create \(target)
+        """
+    )
+}
+
 struct Alter: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "alter",
@@ -116,6 +130,7 @@ struct Alter: ToolCommand {
                     }
                 }
             }
+            if failures.count < outcomes.count { await warnOfDeadLetterTopic(config, client) }
             try end(failures, "change")
         }
     }

@@ -106,6 +106,7 @@ struct Create: ToolCommand {
                     warnOfAcksAll(topic, config)
                 }
             }
+            if failures.count < outcomes.count { await warnOfDeadLetterTopic(config, client) }
             try end(failures, "create")
         }
     }
