@@ -114,7 +114,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
             }
             return try new + reload.reload().description
         }
-        runner.introduction = settings.introduction
+        runner.introduction = "\(settings.introduction); release \(Release.version)"
         runner.control = control
         runner.progress = progress
         runner.status = status

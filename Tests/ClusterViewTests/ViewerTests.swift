@@ -183,6 +183,62 @@ import Testing
         #expect(findings[1].advice.hasSuffix("alter mail --config martlet.dead.letter.topic=NAME"))
     }
 
+    @Test func `a dead letter topic that is missing is a finding before letters wait`() {
+        let topics = ["jobs", "mail", "there"].map {
+            TopicDescription(name: $0, id: .zero, isInternal: false, partitions: [])
+        }
+        var report = ClusterReport(
+            cluster: ClusterDescription(controllerID: 1, brokers: [], topics: topics),
+            moves: [],
+            controllers: .failure(.closed),
+            copiesMin: [:],
+            leavingBrokers: [],
+            addresses: [:]
+        )
+        report.deadLetterTopics = ["jobs": "dead", "mail": "there", "deleted": "dead"]
+        let findings = Finding.all(report)
+        #expect(findings.dropFirst().map(\.advice) == ["martlet topic create dead"])
+        #expect(findings[0].advice.contains("recover-controllers"))
+    }
+
+    @Test func `a lost broker may be given up where three others are left`() {
+        func advice(others: [Int32]) -> String {
+            let partition = PartitionDescription(
+                id: 0,
+                leader: 1,
+                leaderEpoch: 1,
+                replicas: [1, 2, 4],
+                inSync: [1, 2],
+                offline: [4]
+            )
+            let cluster = ClusterDescription(
+                controllerID: 1,
+                brokers: others.map {
+                    BrokerDescription(id: $0, address: Address(host: "h", port: 1))
+                },
+                topics: [
+                    TopicDescription(
+                        name: "t",
+                        id: .zero,
+                        isInternal: false,
+                        partitions: [partition]
+                    )
+                ]
+            )
+            let report = ClusterReport(
+                cluster: cluster,
+                moves: [],
+                controllers: .failure(.closed),
+                copiesMin: [:],
+                leavingBrokers: [],
+                addresses: [:]
+            )
+            return Finding.all(report)[1].advice
+        }
+        #expect(advice(others: [1, 2]).hasSuffix("replace-broker 4"))
+        #expect(advice(others: [1, 2, 3]).hasSuffix("decommission 4"))
+    }
+
     @Test func `groups may be missing while a coordinator does not answer`() {
         func survey(_ leaders: [String: Int32]) -> Survey {
             let topics = leaders.map { name, leader in

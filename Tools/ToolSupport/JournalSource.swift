@@ -58,7 +58,8 @@ public enum JournalSource: CustomStringConvertible {
     private static func journalctl(_ since: String) -> [String] {
         [
             "journalctl", "--no-pager", "--quiet", "--output=export", "--since=\(since)",
-            "--unit=brokerd*", "--unit=controllerd*",
+            // journalctl fails if it has only patterns and none of them fits a unit.
+            "--unit=brokerd.service", "--unit=brokerd*", "--unit=controllerd*",
         ]
     }
 

@@ -70,8 +70,8 @@ struct CanStop: ToolCommand {
 
     private func refuse(because risks: [QuorumAtRisk]) throws {
         for risk in risks.prefix(Self.linesMax) {
-            let missing = risk.missing.isEmpty ? "nobody" : Words.list(risk.missing)
-            print("  \(risk.partition) (away or behind: \(missing))")
+            let missing = " (away or behind: \(Words.list(risk.missing)))"
+            print("  \(risk.partition)\(risk.missing.isEmpty ? "" : missing)")
         }
         if risks.count > Self.linesMax { print("  and \(risks.count - Self.linesMax) more") }
         throw ExitCode(ToolStatus.refused.rawValue)

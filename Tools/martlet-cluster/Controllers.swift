@@ -123,7 +123,8 @@ struct ReplaceController: ToolCommand {
         discussion: """
             Start controllerd first, with the same number and an empty data directory, where it \
             was or elsewhere. It is filled from the others; then, in one step, it gets the vote of \
-            the one that is lost. Running the command again does no harm.
+            the one that is lost. Running the command again does no harm. This needs a majority \
+            of the controllers with their data; if most are lost, use recover-controllers.
             """
     )
 
@@ -153,7 +154,7 @@ struct ReplaceController: ToolCommand {
     func perform() async throws {
         let (id, given) = try parse()
         try await cluster.withClient("martlet-cluster") { client in
-            let quorum = try await client.describeControllers()
+            let quorum = try await Self.controllers(client)
             let known = quorum.controllers.first { $0.id == id }
             guard let known, let address = given ?? known.address else {
                 throw ToolFailure(
@@ -164,6 +165,22 @@ struct ReplaceController: ToolCommand {
             }
             try await client.addController(id, at: address)
             try await AddController.follow(id, wait, client)
+        }
+    }
+
+    private static func controllers(_ client: ClusterClient) async throws -> QuorumDescription {
+        do throws(KafkaClientError) {
+            return try await client.describeControllers()
+        } catch {
+            guard case .refused(.requestTimedOut, _) = error else { throw error }
+            throw ToolFailure(
+                .refused,
+                error.description,
+                advice: """
+                    A majority of the controllers has to run with their data. If most have lost \
+                    them for ever: martlet cluster recover-controllers --help
+                    """
+            )
         }
     }
 }

@@ -10,14 +10,16 @@ import ToolSupport
 struct RecoverControllers: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover-controllers",
-        abstract: "Starts again with one controller when all have lost their data.",
+        abstract: "Starts again with one controller when most have lost their data.",
         usage: "martlet cluster recover-controllers [<dir> ...] [<option> ...]",
         discussion: """
             Every broker keeps a copy of the metadata. Run this on the machine of the new \
             controller, as root, while controllerd is stopped. Name brokers' data directories, or \
             folders with copies of their metadata.journal and broker.json: the newest is taken, so \
             bring those of all brokers. Shows what it will do and asks; then start controllerd. \
-            Where one controller still has its data, use replace-controller instead.
+            Stop all other controllers first, and move their data directories away, also of one \
+            that still has its data; add-controller adds them afterwards. While a majority of the \
+            controllers still has its data, use replace-controller instead.
             """
     )
 

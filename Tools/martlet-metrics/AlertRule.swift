@@ -54,6 +54,15 @@ struct AlertRule {
             advice: "Start a majority of the controllers; journalctl -u controllerd says more."
         ),
         AlertRule(
+            name: "NoBrokerOnline",
+            severity: .critical,
+            patience: "5m",
+            expression: "max(\(MetricName.brokers.text){state=\"online\"}) == 0",
+            summary: "The controllers hear no broker",
+            advice: "If the brokers run, the controllers may have lost their data and begun a new "
+                + "cluster: martlet cluster doctor says so."
+        ),
+        AlertRule(
             name: "PartitionsUnderReplicated",
             severity: .warning,
             patience: "10m",

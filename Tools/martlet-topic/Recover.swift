@@ -37,7 +37,10 @@ struct Recover: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "no copy is left to start from",
-                    advice: "Start a broker that has one, or delete the topic."
+                    advice: """
+                        Start a broker that has one. If all are lost for ever, the topic has to be \
+                        deleted and created again; read its other partitions first.
+                        """
                 )
             }
             let empty = ends.count { $0 == 0 }

@@ -78,6 +78,10 @@ controllers now and bring the directories back.
 Subject: A peer or a data directory belongs to another cluster
 Nothing of the other cluster is changed or deleted. Check the list of controllers and
 the data directory in the settings file.
+A controller that has lost its data may have begun a new cluster. If most controllers still have
+their data: stop that one, move its new data directory away, name all controllers in its list,
+start it, and run martlet cluster replace-controller. If not: stop all controllers, move their
+data directories away, and run martlet cluster recover-controllers.
 -- 5c1f0c9d7f0a4d0c8f4ff2b1d6a7e390
 Subject: The cluster uses the features of a newer release
 Every daemon knows them, so nothing needs to be done. From now on a daemon of an older release is

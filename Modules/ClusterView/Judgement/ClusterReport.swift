@@ -36,6 +36,9 @@ public struct ClusterReport: Sendable {
     /// What lies on which disk; nil if nobody wants to know.
     public var directories: [DirectoryDescription]?
 
+    /// The dead letter topic of each topic that names one.
+    var deadLetterTopics: [String: String] = [:]
+
     /// The brokers that get a copy of each partition that moves.
     private let coming: [PartitionName: [Int32]]
 
@@ -69,12 +72,17 @@ public struct ClusterReport: Sendable {
         let moves = try await moves(client)
         let controllers = await controllers(client, gates ?? cluster.brokers)
         var (copiesMin, leaving) = (earlier?.copiesMin ?? [:], earlier?.leavingBrokers ?? [])
+        var deadLetterTopics = earlier?.deadLetterTopics ?? [:]
         if earlier == nil {
-            copiesMin = try await Self.copiesMin(client, cluster.topics)
+            copiesMin = try await values(of: minInsyncReplicas, client, cluster.topics)
+                .compactMapValues { Int($0) }
+            let key = TopicConfig.martletDeadLetterTopic.name
+            deadLetterTopics = try await values(of: key, client, cluster.topics)
+                .filter { !$1.isEmpty }
             // Only the controllers know, and to wait for them twice would take too long.
             if case .success = controllers { leaving = await client.leavingBrokers() }
         }
-        return ClusterReport(
+        var report = ClusterReport(
             cluster: cluster,
             moves: moves,
             controllers: controllers,
@@ -82,6 +90,8 @@ public struct ClusterReport: Sendable {
             leavingBrokers: leaving,
             addresses: await client.brokerAddresses()
         )
+        report.deadLetterTopics = deadLetterTopics
+        return report
     }
 
     /// Who the controllers are, from the first broker that reaches them.
@@ -229,16 +239,16 @@ public struct ClusterReport: Sendable {
         }
     }
 
-    /// How many copies of each topic `acks=all` waits for; none where a broker does not tell.
-    private static func copiesMin(
+    /// One setting of each topic; none where a broker does not tell.
+    private static func values(
+        of key: String,
         _ client: ClusterClient,
         _ topics: [TopicDescription]
-    ) async throws(KafkaClientError) -> [String: Int] {
+    ) async throws(KafkaClientError) -> [String: String] {
         guard !topics.isEmpty else { return [:] }
         let names = topics.map(\.name)
         do throws(KafkaClientError) {
-            return try await client.values(of: minInsyncReplicas, ofTopics: names)
-                .compactMapValues { Int($0) }
+            return try await client.values(of: key, ofTopics: names)
         } catch {
             if case .unsupported = error { return [:] }
             throw error

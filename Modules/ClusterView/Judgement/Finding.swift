@@ -23,7 +23,7 @@ public struct Finding: Encodable, Equatable, Sendable {
     public static func all(_ report: ClusterReport) -> [Finding] {
         controllers(report) + brokersAway(report) + leaderless(report) + disks(report)
             + behind(report) + transactions(report) + deadLetters(report) + topics(report)
-            + thin(report)
+            + deadLetterTopics(report) + thin(report)
     }
 
     private static func deadLetters(_ report: ClusterReport) -> [Finding] {
@@ -46,6 +46,21 @@ public struct Finding: Encodable, Equatable, Sendable {
                 advice: "martlet topic create \(target); or name another one: \(alter)"
             )
         }
+    }
+
+    /// Dead letter topics that are named and do not exist, while no letter waits for them yet.
+    private static func deadLetterTopics(_ report: ClusterReport) -> [Finding] {
+        let waiting = report.cluster.brokers.flatMap { $0.condition?.waitingDeadLetters ?? [] }
+        let topics = Set(report.cluster.topics.map(\.name))
+        let quiet = topics.subtracting(waiting.map(\.topic))
+        return report.deadLetterTopics.filter { quiet.contains($0) && !topics.contains($1) }
+            .sorted { $0.key < $1.key }.map { topic, target in
+                Finding(
+                    what: "The dead letter topic of \(topic), \(target), does not exist: "
+                        + "messages that are given up will wait for it.",
+                    advice: "martlet topic create \(target)"
+                )
+            }
     }
 
     private static func transactions(_ report: ClusterReport) -> [Finding] {
@@ -72,8 +87,9 @@ public struct Finding: Encodable, Equatable, Sendable {
             return [
                 Finding(
                     what: "No controller leads, so that nothing can be changed: \(error)",
-                    advice:
-                        "Start a majority of the controllers; journalctl -u controllerd says more."
+                    advice: "Start a majority of the controllers; journalctl -u controllerd says "
+                        + "more. If most have lost their data for ever: "
+                        + "martlet cluster recover-controllers --help"
                 )
             ]
         case .success(let answer): quorum = answer
@@ -92,11 +108,15 @@ public struct Finding: Encodable, Equatable, Sendable {
             let copies = report.cluster.topics.flatMap(\.partitions)
                 .count { $0.replicas.contains(broker) }
             let address = report.addresses[broker].map { " (\($0))" } ?? ""
+            // With fewer, its copies could not go anywhere else.
+            let remove =
+                report.cluster.brokers.count < ClusterReport.usualCopies
+                ? "" : "; or, to go on without it: martlet cluster decommission \(broker)"
             return Finding(
                 what: "Broker \(broker)\(address) is away, with copies of "
                     + "\(Words.count(copies, "partition")).",
                 advice: "systemctl start brokerd there; journalctl -u brokerd says why it ended. "
-                    + "If it is lost for ever: martlet cluster replace-broker \(broker)",
+                    + "If it is lost for ever: martlet cluster replace-broker \(broker)\(remove)",
                 problem: .brokerAway(broker)
             )
         }

@@ -38,6 +38,7 @@ def syncs(bound):
 STATES = {
     "PartitionsWithoutLeader": ("5m", {f"martlet_partitions_without_leader{{{PLACE}}}": "3x60"}),
     "NoControllerLeads": ("5m", {f"martlet_controller_leader{{{PLACE}}}": "0x60"}),
+    "NoBrokerOnline": ("10m", {f'martlet_brokers{{{PLACE},state="online"}}': "0x60"}),
     "PartitionsUnderReplicated": (
         "15m",
         {f"martlet_partitions_under_replicated{{{PLACE}}}": "3x60"},
@@ -79,6 +80,7 @@ HEALTHY = {
     f"martlet_partitions_under_replicated{{{PLACE}}}": "0x60",
     f"martlet_controller_leader{{{PLACE}}}": "1x60",
     f'martlet_brokers{{{PLACE},state="offline"}}': "0x60",
+    f'martlet_brokers{{{PLACE},state="online"}}': "3x60",
     f"martlet_disk_state{{{PLACE}}}": "0x60",
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
     f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "1x60",
