@@ -56,6 +56,11 @@ struct StoredGroups: Equatable, Sendable {
         var isEmpty: Bool { image == nil && modern == nil && offsetCount == 0 && pending.isEmpty }
     }
 
+    /// The group in which `martlet dead-letters retry --all` notes how far it has come.
+    ///
+    /// Its offsets never expire: without them all old letters would be sent back once more.
+    private static let deadLetterGroup = "martlet-dead-letters"
+
     private(set) var groups: [String: Group] = [:]
     /// For which partitions of which groups each open transaction has offsets, by its producer.
     private(set) var transactions: [Int64: [String: Set<Place>]] = [:]
@@ -302,7 +307,7 @@ extension StoredGroups {
         retention: Int64,
         besides used: Set<String>? = nil
     ) -> [OffsetsRecord] {
-        guard let group = groups[id] else { return [] }
+        guard let group = groups[id], id != Self.deadLetterGroup else { return [] }
         let emptySince = group.image?.stateTimestamp ?? group.modern?.stamp.timestamp
         let since = used == nil ? emptySince ?? Int64.min : Int64.min
         var records: [OffsetsRecord] = []

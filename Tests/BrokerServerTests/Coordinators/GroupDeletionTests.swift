@@ -140,6 +140,16 @@ struct GroupDeletionTests {
         #expect(driver.table.describe("g")?.state == .stable)
     }
 
+    @Test func `how far dead letters were sent back never expires`() throws {
+        let driver = OffsetsPartitionDriver()
+        driver.log.lead(term: 1)
+        for group in ["g", "martlet-dead-letters"] { _ = driver.commit(5, in: group) }
+        driver.wait(seconds: 8 * 24 * 3_600)
+        driver.table.expireOffsets()
+        #expect(try driver.fetch()?.get() == nil)
+        #expect(try driver.fetch("martlet-dead-letters")?.get()?.offsetCount == 1)
+    }
+
     @Test func `a commit to a group that never was is refused as its client understands it`() {
         let driver = OffsetsPartitionDriver()
         driver.log.lead(term: 1)
