@@ -16,9 +16,16 @@ public struct CopyProgress: Sendable {
     /// Which offset became which.
     public private(set) var map: OffsetMap
     private var sent: Deque<Sent> = []
+    /// The offsets that are to be translated exactly and are not reached yet, the next one last.
+    private var wanted: [Int64]
+    private var exact: [Int64: Int64] = [:]
 
     /// Begins, or goes on with what an earlier start has remembered.
-    public init(source: Int64, target: Int64, map: OffsetMap = OffsetMap()) {
+    ///
+    /// - Parameter wanted: offsets of the source that are translated exactly, also when the map
+    ///   has forgotten the details around them.
+    public init(source: Int64, target: Int64, map: OffsetMap = OffsetMap(), wanted: [Int64] = []) {
+        self.wanted = wanted.sorted(by: >)
         self.source = source
         self.target = target
         self.map = map
@@ -27,7 +34,9 @@ public struct CopyProgress: Sendable {
     /// Where a consumer goes on in the copy that wants an offset of the source next.
     ///
     /// What is not copied yet translates to the copy's end.
-    public func translate(_ offset: Int64) -> Int64 { map.translate(offset) ?? target }
+    public func translate(_ offset: Int64) -> Int64 {
+        exact[offset] ?? map.translate(offset) ?? target
+    }
 
     /// Notes that the source's next record was found in the copy already.
     public mutating func found(_ offset: Int64, at place: Int64) {
@@ -59,6 +68,10 @@ public struct CopyProgress: Sendable {
         var place = offset
         for stretch in batch.offsets {
             map.add(stretch, at: place)
+            while let next = wanted.last, next < stretch.upperBound {
+                exact[next] = place + (max(next, stretch.lowerBound) - stretch.lowerBound)
+                wanted.removeLast()
+            }
             place += Int64(stretch.count)
         }
         target = place

@@ -26,6 +26,8 @@ final class PartitionQueue {
     private var waiting: Deque<ProduceBatch> = []
     private var failed: [ProduceBatch] = []
     private var inFlight = 0
+    /// How many batches are written, and wait for the report of an earlier one.
+    private var followerCount = 0
     private var identity: ProducerIdentity?
     private var nextSequence: Int32 = 0
     private var needsIdentity: Bool
@@ -46,7 +48,7 @@ final class PartitionQueue {
     /// Whether nothing is left that will be reported.
     var isEmpty: Bool { open == nil && unfinished == 0 }
     /// Batches that are whole and not reported.
-    var unfinished: Int { waiting.count + failed.count + inFlight }
+    var unfinished: Int { waiting.count + failed.count + inFlight + followerCount }
 
     // MARK: Filling
 
@@ -226,7 +228,13 @@ final class PartitionQueue {
     private func answered(_ batch: ProduceBatch, _ result: Result<Int64, KafkaClientError>) {
         inFlight -= 1
         switch result {
-        case .success(let offset): report(batch, offset: offset, error: nil)
+        case .success(let offset):
+            if let earlier = failed.last {
+                earlier.followers.append((batch, offset))
+                followerCount += 1
+            } else {
+                report(batch, offset: offset, error: nil)
+            }
         case .failure(let error): take(error, for: batch)
         }
         if isDraining {
@@ -299,6 +307,10 @@ final class PartitionQueue {
             ),
             bytes: batch.bufferedBytes
         )
+        for follower in batch.followers {
+            followerCount -= 1
+            report(follower.batch, offset: follower.offset, error: nil)
+        }
     }
 
     // MARK: Finding the way

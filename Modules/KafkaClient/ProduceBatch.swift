@@ -25,6 +25,8 @@ final class ProduceBatch {
     var mayExist = false
     /// What the last try ended with.
     var lastError: KafkaClientError?
+    /// Later batches that were written while this one had to go again; reported right after it.
+    var followers: [(batch: ProduceBatch, offset: Int64)] = []
 
     init(
         partition: PartitionName,

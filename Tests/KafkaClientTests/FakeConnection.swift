@@ -260,6 +260,9 @@ final class FakeConnection: ChannelInboundHandler {
                 let key = FakeBroker.PartitionKey(topic: topic.name, partition: data.index)
                 if refusal != .none {
                     answer.errorCode = refusal.rawValue
+                    if refusal == .notEnoughReplicasAfterAppend {
+                        _ = append(bytes, topic.name, Int(data.index))
+                    }
                 } else if state.leaders[key] ?? 0 != id {
                     answer.errorCode = KafkaError.notLeaderOrFollower.rawValue
                 } else {

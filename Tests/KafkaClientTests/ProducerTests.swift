@@ -56,6 +56,25 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `reports keep their order when a written batch is sent again`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { api, number in
+                api == .produce && [1, 3, 6, 20].contains(number)
+                    ? .refuse(.notEnoughReplicasAfterAppend) : .none
+            }
+        }
+        let reports = Reports()
+        let producer = await Producer(client, options: Self.oneByOne) { reports.add($1) }
+        try await producer.send(Self.values.map { ClusterClientTests.record($0) })
+        await producer.flush()
+        #expect(reports.offsets == Array(0..<40))
+        #expect(await broker.values("orders") == Self.values)
+        await producer.close()
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a lost connection costs neither a record nor the order`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { state in
