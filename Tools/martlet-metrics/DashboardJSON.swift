@@ -139,6 +139,8 @@ struct DashboardJSON: Encodable {
 /// What a metric is about: a row of the dashboard.
 private enum Subject: String, CaseIterable {
     case clients = "Clients, topics and groups"
+    case queues = "Queues, delays and transactions"
+    case security = "Security"
     case cluster = "Cluster"
     case raft = "Raft"
     case storage = "Storage"
@@ -146,12 +148,14 @@ private enum Subject: String, CaseIterable {
 
     private static let beginnings: [(Subject, [String])] = [
         (.raft, ["raft"]),
+        (.queues, ["share", "delay", "half", "transactions", "partition_transaction"]),
+        (.security, ["tls", "certificate", "access", "audit", "logins"]),
         (.storage, ["wal", "disk", "tail", "cold", "segment", "reused", "scrub", "compact"]),
         (
             .clients,
             [
                 "kafka", "client", "produce", "fetch", "log_bytes", "partition_end", "group",
-                "consumer", "offset", "connections",
+                "consumer", "offset", "connections", "quota",
             ]
         ),
         (

@@ -130,7 +130,12 @@ def questions(panels):
 
 def judge_dashboard():
     """Prometheus understands what each panel asks."""
-    asked = list(questions(json.loads(run(METRICS, "dashboard"))["panels"]))
+    panels = json.loads(run(METRICS, "dashboard"))["panels"]
+    (processes,) = (row for row in panels if row["title"] == "Processes")
+    for panel in processes["panels"]:
+        if any(word in panel["title"] for word in ("share", "delay", "half", "transaction", "login")):
+            sys.exit(f"{panel['title']} stands under Processes")
+    asked = list(questions(panels))
     if len(asked) < 60:
         sys.exit(f"the dashboard asks only {len(asked)} questions")
     rules = [
