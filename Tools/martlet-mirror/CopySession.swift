@@ -161,7 +161,11 @@ private final class Copying: Sendable {
         case .failed(let partition, let error): fail(partition, error)
         case .end(let partition, let offset):
             // Compaction may have left nothing before the end.
-            state.withLock { $0.partitions[partition]?.progress.skip(to: offset) }
+            state.withLock { state in
+                // After a failure batches are dropped, and the next session has to read them again.
+                guard state.failure == nil else { return }
+                state.partitions[partition]?.progress.skip(to: offset)
+            }
         }
     }
 

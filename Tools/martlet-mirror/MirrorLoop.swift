@@ -30,6 +30,8 @@ struct MirrorLoop {
     private var lastEnd = ContinuousClock.now
     /// Whether that was said, and has not changed for long.
     private var isEndTold = false
+    /// The topics that were not copied when that was said.
+    private var toldLacking: [String] = []
     /// When it was last said how much is left.
     private var lastWord = ContinuousClock.now
 
@@ -67,6 +69,7 @@ struct MirrorLoop {
     mutating func run() async throws {
         var found = try await topics.look()
         guard !found.partitions.isEmpty else {
+            guard topics.lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
             throw ToolFailure(
                 .refused,
                 "there is no such topic to copy",
@@ -92,13 +95,10 @@ struct MirrorLoop {
             "martlet mirror: copied \(Words.count(copiedRecords, "record")) of "
                 + Words.count(found.partitions.count, "partition")
         )
-        guard topics.givenUp.isEmpty else {
-            throw ToolFailure(
-                .refused,
-                "not copied: \(topics.givenUp.sorted().joined(separator: ", "))"
-            )
-        }
+        guard topics.lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
     }
+
+    private var notCopied: String { "not copied: \(topics.lacking.joined(separator: ", "))" }
 
     /// Says what the topics have that no mirror copies, and returns these lines.
     private func tellOfNotCopied(
@@ -288,7 +288,7 @@ struct MirrorLoop {
     /// once the copy has passed them, it is no further behind than that time, and gets new ones.
     private mutating func tellProgress(_ session: CopySession, _ mark: inout SeenEnds) {
         // This holds also for the time in which a cluster did not answer.
-        if isBehind { isEndTold = false }
+        if isBehind || toldLacking != topics.lacking { isEndTold = false }
         let lag = session.lag(to: mark.ends)
         if lag == 0 {
             lastEnd = mark.time
@@ -296,10 +296,10 @@ struct MirrorLoop {
         }
         guard isBehind else {
             guard lag == 0, !isEndTold, !endsWhenCopied else { return }
-            isEndTold = true
-            return Terminal.say(
-                "martlet mirror: everything is copied; new records follow as they come"
-            )
+            (isEndTold, toldLacking) = (true, topics.lacking)
+            let state =
+                toldLacking.isEmpty ? "everything is copied" : "\(notCopied); the rest is copied"
+            return Terminal.say("martlet mirror: \(state); new records follow as they come")
         }
         let left = max(lag, session.lag)
         guard left > 0, lastWord.duration(to: .now) > Self.wordPause else { return }

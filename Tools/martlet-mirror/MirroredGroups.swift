@@ -5,7 +5,7 @@ import ToolSupport
 struct MirroredGroups {
     private let source: ClusterClient
     private let target: ClusterClient
-    /// What was committed here, or found here, by group.
+    /// The highest offsets that were committed here or found passed, by group.
     private var known: [String: [PartitionName: Int64]] = [:]
 
     init(from source: ClusterClient, to target: ClusterClient) {
@@ -16,23 +16,20 @@ struct MirroredGroups {
     /// Copies what has grown since the last time.
     ///
     /// Offsets here never go back: consumers may have moved already. Those of a group that has
-    /// members here are left to them.
+    /// members here are left to them. Those that have expired here are committed again.
     mutating func copy(_ progress: [PartitionName: CopyProgress]) async throws(KafkaClientError) {
         for group in try await source.groups() where group.kind != .share {
             var wanted: [PartitionName: GroupOffset] = [:]
             for (name, committed) in try await source.offsets(ofGroup: group.name) {
-                guard let offset = progress[name]?.translate(committed.offset),
-                    offset > known[group.name]?[name] ?? -1
-                else { continue }
+                guard let offset = progress[name]?.translate(committed.offset) else { continue }
                 wanted[name] = GroupOffset(offset: offset, note: committed.note)
             }
             guard !wanted.isEmpty else { continue }
-            let present = try await target.offsets(ofGroup: group.name)
-            for (name, committed) in present {
-                known[group.name, default: [:]][name] = committed.offset
-                if let offset = wanted[name]?.offset, offset <= committed.offset {
-                    wanted[name] = nil
-                }
+            for (name, present) in try await target.offsets(ofGroup: group.name) {
+                let reached = max(present.offset, known[group.name]?[name] ?? -1)
+                guard let offset = wanted[name]?.offset, offset <= reached else { continue }
+                known[group.name, default: [:]][name] = reached
+                wanted[name] = nil
             }
             try await commit(wanted, to: group.name)
         }

@@ -16,10 +16,15 @@ struct MirroredTopics {
     private let target: ClusterClient
     private let choice: TopicChoice
     private let replicationFactor: Int16?
-    /// What was done about a setting here, by topic and name: the value that was there.
-    private var settled: [String: String] = [:]
+    /// The settings there that were dealt with, by the name and the id of the topic here.
+    private var settled: [String: [String: String]] = [:]
     /// The topics that cannot be copied.
     private(set) var givenUp: Set<String> = []
+    /// The topics that could not be made here at the last look, and why.
+    private var postponed: [String: String] = [:]
+
+    /// The topics that are not copied now, for whatever reason.
+    var lacking: [String] { givenUp.union(postponed.keys).sorted() }
 
     init(
         from source: ClusterClient,
@@ -46,6 +51,7 @@ struct MirroredTopics {
                 && $0.error == nil && !$0.partitions.isEmpty
         }
         let names = there.map(\.name)
+        postponed = postponed.filter { names.contains($0.key) }
         guard !names.isEmpty else { return Found() }
         let cluster = try await target.describe(topics: names)
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
@@ -58,10 +64,10 @@ struct MirroredTopics {
         }
         _ = try await target.describe(created: new)
         let made = try await target.describe(topics: names).topics
-        try await copySettings(to: made.filter { !givenUp.contains($0.name) })
+        try await copySettings(to: made.filter { postponed[$0.name] == nil })
         let ids = Dictionary(made.map { ($0.name, $0.id) }, uniquingKeysWith: { $1 })
         var found = Found()
-        for topic in there where !givenUp.contains(topic.name) {
+        for topic in there where postponed[topic.name] == nil {
             found.partitions += topic.partitions.map { PartitionName(topic.name, $0.id) }
             found.ids[topic.name] = [topic.id, ids[topic.name] ?? .zero].map {
                 $0 == .zero ? "" : "\($0)"
@@ -77,6 +83,7 @@ struct MirroredTopics {
         brokers: Int
     ) async throws(KafkaClientError) -> Bool {
         let count = topic.partitions.count
+        let earlierReason = postponed.removeValue(forKey: topic.name)
         let outcome: TopicOutcome?
         if let known, !known.isUnknown {
             guard known.error == nil, known.partitions.count < count else { return false }
@@ -98,7 +105,11 @@ struct MirroredTopics {
             )
             return true
         case .refused(.topicAlreadyExists, _): break
-        case let error?: giveUp(topic.name, "\(error)")
+        case let error?:
+            // A controller or a broker may only be away: the next look tries again.
+            postponed[topic.name] = "\(error)"
+            guard earlierReason != "\(error)" else { break }
+            Terminal.say("martlet mirror: '\(topic.name)' is not copied for now: \(error)")
         }
         return false
     }
@@ -111,9 +122,9 @@ struct MirroredTopics {
         guard !topics.isEmpty else { return }
         let there = try await source.ownConfigs(ofTopics: topics.map(\.name))
         for topic in topics {
-            let changed = (there[topic.name] ?? [:]).filter { name, value in
-                settled["\(topic.name) \(name)"] != value
-            }
+            let (key, settings) = ("\(topic.name) \(topic.id)", there[topic.name] ?? [:])
+            let earlier = settled[key] ?? [:]
+            let changed = settings.filter { earlier[$0.key] != $0.value }
             try await target.adopt(changed, for: topic) {
                 Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
             }
@@ -125,7 +136,23 @@ struct MirroredTopics {
                     """
                 )
             }
-            for (name, value) in changed { settled["\(topic.name) \(name)"] = value }
+            let left = try await reset(earlier.filter { settings[$0.key] == nil }, of: topic.name)
+            settled[key] = settings.merging(left) { own, _ in own }
         }
+    }
+
+    /// Takes back settings that the topic there has no more; gives those that are still set here.
+    private func reset(
+        _ settings: [String: String],
+        of topic: String
+    ) async throws(KafkaClientError) -> [String: String] {
+        let names = settings.keys.sorted()
+        guard !names.isEmpty,
+            let error = try await target.alter(topics: [topic], set: [], reset: names).first?.error
+        else { return [:] }
+        Terminal.say(
+            "martlet mirror: '\(topic)' still has \(names.joined(separator: ", ")) here: \(error)"
+        )
+        return settings
     }
 }
