@@ -333,7 +333,7 @@ let verbs: [Target] = [
     verb("metrics", ["Telemetry"]),
     verb("mirror", ["KafkaClient", "Model", nioCore]),
     verb("backup", ["Backup", "KafkaClient", "Disk", "Model", nioCore]),
-    verb("restore", ["Backup", "KafkaClient", "Model", nioCore]),
+    verb("restore", ["Backup", "KafkaClient", "Model", "RecordBatch", nioCore]),
     verb("consume", ["KafkaClient", "RecordBatch", "Model", nioCore]),
     verb("bench", ["KafkaClient", "KafkaProtocol", "RecordBatch", "Model", nioCore]),
 ].flatMap { $0 }
@@ -423,7 +423,10 @@ let slowTests: [Target] = [
     shared("ClusterHarness", ["Certificates"], exclude: ["README.md"]),
     .testTarget(
         name: "ClusterTests",
-        dependencies: ["Certificates", "ClusterHarness"],
+        dependencies: [
+            "Backup", "Certificates", "ClusterHarness", "Disk", "KafkaClient", "MirrorVerb",
+            "Model", "RecordBatch", "ToolSupport",
+        ],
         path: "Tests/ClusterTests",
         exclude: ["README.md", "scripts"],
         swiftSettings: unoptimised

@@ -76,7 +76,6 @@ final class BackupRun: Sendable {
             }
             manifest.topics.removeAll { $0.name == topic.name }
             manifest.topics.append(saved)
-            manifest.commits.removeAll { $0.topic == topic.name }
         }
         manifest.topics.sort { $0.name < $1.name }
         try folder.save(manifest)
@@ -261,6 +260,8 @@ final class BackupRun: Sendable {
     func copyCommits() async throws {
         let topics = state.withLock { $0.topics }
         var manifest = state.withLock { $0.manifest }
+        // Only now: a run that fails leaves those of the run before.
+        manifest.commits.removeAll { topics.contains($0.topic) }
         let (groups, mayLackSome) = try await client.groupsAndGap()
         if mayLackSome {
             // A group that is not listed may still exist: its old offsets are better than none.

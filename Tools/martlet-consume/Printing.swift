@@ -85,7 +85,7 @@ struct RecordFormat: Sendable {
 /// - Thread: `take` on the client's event loop, which a slow reader of stdout holds up: that is
 ///   what keeps memory bounded.
 final class Printing: Sendable {
-    private typealias Waiter = CheckedContinuation<KafkaClientError?, Never>
+    private typealias Waiter = CheckedContinuation<(any Error)?, Never>
 
     private struct State {
         var output: [UInt8] = []
@@ -93,7 +93,7 @@ final class Printing: Sendable {
         /// Where each partition is read to; nil reads on for ever.
         var ends: [PartitionName: Int64]?
         var isDone = false
-        var failure: KafkaClientError?
+        var failure: (any Error)?
         var waiter: Waiter?
     }
 
@@ -111,10 +111,14 @@ final class Printing: Sendable {
 
     func take(_ event: ConsumerEvent) {
         let (waiter, failure) = state.withLock { state in
-            guard !state.isDone else { return (Waiter?.none, KafkaClientError?.none) }
+            guard !state.isDone else { return (Waiter?.none, (any Error)?.none) }
             take(event, &state)
             // Under the lock, so that nobody learns of the end before it is printed.
-            Terminal.write(state.output, to: STDOUT_FILENO)
+            if !Terminal.write(state.output, to: STDOUT_FILENO) {
+                let reason = String(cString: strerror(errno))
+                state.failure = ToolFailure(.refused, "cannot write: \(reason)")
+                state.isDone = true
+            }
             state.output.removeAll(keepingCapacity: true)
             guard state.isDone, let waiter = state.waiter else { return (nil, nil) }
             state.waiter = nil
@@ -155,7 +159,7 @@ final class Printing: Sendable {
     }
 
     /// Waits until there is no more to print; gives what went wrong.
-    func finished() async -> KafkaClientError? {
+    func finished() async -> (any Error)? {
         await withCheckedContinuation { continuation in
             let (isDone, failure) = state.withLock { state in
                 if !state.isDone { state.waiter = continuation }

@@ -117,7 +117,8 @@ struct LetterTopic {
 
     /// The consumer group whose offsets say how far `retry --all` has come.
     ///
-    /// The note of such an offset says from where on half messages may have been left out.
+    /// The note of such an offset says from where on half messages may have been left out. Brokers
+    /// know this name, and never let its offsets expire.
     static let group = "martlet-dead-letters"
 
     /// The offsets of each partition, up to its present end.
@@ -128,8 +129,8 @@ struct LetterTopic {
             PartitionName(name, $0.id)
         }
         let retried = withRetried ? [:] : try await client.offsets(ofGroup: Self.group)
-        let starts = try await client.offsets(of: names, at: .earliest)
-        let ends = try await client.offsets(of: names, at: .latest)
+        let starts = try await client.everyOffset(of: names, at: .earliest)
+        let ends = try await client.everyOffset(of: names, at: .latest)
         return names.map { name in
             let end = ends[name] ?? 0
             let reached = retried[name]?.offset ?? 0

@@ -7,6 +7,8 @@ struct LineSource {
 
     /// How many lines were read.
     private(set) var lineNumber = 0
+    /// Why the input could not be read to its end; nil if it could.
+    private(set) var failure: String?
     private var rest: [UInt8] = []
     private var isAtEnd = false
     private let makeRecord: Maker
@@ -19,6 +21,14 @@ struct LineSource {
         while !isAtEnd {
             let count = read(STDIN_FILENO, &buffer, buffer.count)
             if count < 0, errno == EINTR { continue }
+            if count < 0, errno == EAGAIN {
+                // Whoever shares the descriptor has made it non-blocking.
+                var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+                poll(&input, 1, -1)
+                continue
+            }
+            // A line that was broken off is no record.
+            if count < 0 { (failure, rest) = (String(cString: strerror(errno)), []) }
             guard count > 0 else {
                 isAtEnd = true
                 break

@@ -71,7 +71,7 @@ struct Produce: ToolCommand {
 
     func perform() async throws {
         let losses = Losses()
-        let written = try await cluster.withClient("martlet-produce") { client in
+        let (written, failure) = try await cluster.withClient("martlet-produce") { client in
             let count = try await client.describe(topic: topic).partitions.count
             if let partition, partition < 0 || partition >= Int32(count) {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: partition)
@@ -88,9 +88,16 @@ struct Produce: ToolCommand {
             while let records = source.next() { try await producer.send(records) }
             await producer.flush()
             await producer.close()
-            return source.lineNumber
+            return (source.lineNumber, source.failure)
         }
         try losses.throwIfAny(of: written)
+        if let failure {
+            throw ToolFailure(
+                .refused,
+                "cannot read the input: \(failure)",
+                advice: "Written so far: \(Words.count(written, "line"))."
+            )
+        }
         if !quiet { Terminal.say("\(Words.count(written, "record")) written to '\(topic)'") }
     }
 

@@ -23,7 +23,7 @@ struct Restore: ToolCommand {
             alone: they read the topic of the old name.
 
               martlet restore /backup/kafka                       everything
-              martlet restore /backup/kafka orders --as orders-of-may
+              martlet restore /backup/kafka orders --as orders-of-may --no-retention
             """
     )
 
@@ -48,6 +48,12 @@ struct Restore: ToolCommand {
     @Flag(inversion: .prefixedNo, help: "Restore what consumer groups had committed.")
     var groups = true
 
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Let retention.ms and retention.bytes delete old records, as they did before."
+    )
+    var retention = true
+
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
@@ -63,6 +69,11 @@ struct Restore: ToolCommand {
         let folder = BackupFolder(folder)
         let manifest: BackupManifest
         do throws(BackupError) { manifest = try chosen(folder) } catch { throw Self.refusal(error) }
+        for name in topics where !name.contains(where: { "*?[".contains($0) }) {
+            guard manifest.topics.contains(where: { $0.name == name }) else {
+                throw ToolFailure(.refused, "the backup has no such topic: '\(name)'")
+            }
+        }
         guard !manifest.topics.isEmpty else {
             throw ToolFailure(.refused, "the backup has no such topic")
         }
@@ -88,12 +99,16 @@ struct Restore: ToolCommand {
         try await cluster.withClient("martlet-restore") { client in
             try await refuseExisting(manifest.topics.map { newName ?? $0.name }, client)
             for topic in manifest.topics {
-                let run = TopicRestore(topic, as: newName ?? topic.name, from: folder, to: client)
+                let run = TopicRestore(
+                    topic,
+                    commits: manifest.commits.filter { $0.topic == topic.name },
+                    as: newName ?? topic.name,
+                    from: folder,
+                    to: client
+                )
                 try await run.perform(replicationFactor: replicationFactor)
                 // Under a new name the topic is a copy, and the groups may live.
-                if groups, newName == nil {
-                    try await run.commit(manifest.commits.filter { $0.topic == topic.name })
-                }
+                if groups, newName == nil { try await run.commit() }
             }
         }
     }
@@ -103,6 +118,10 @@ struct Restore: ToolCommand {
         let choice = TopicChoice(topics)
         var manifest = try folder.manifest()
         manifest.topics.removeAll { !choice.contains($0.name) }
+        for place in manifest.topics.indices where !retention {
+            manifest.topics[place].settings["retention.ms"] = "-1"
+            manifest.topics[place].settings["retention.bytes"] = "-1"
+        }
         return manifest
     }
 

@@ -2,6 +2,7 @@ import Backup
 import KafkaClient
 import Model
 import NIOCore
+import RecordBatch
 import Synchronization
 import ToolSupport
 
@@ -11,6 +12,8 @@ final class TopicRestore: Sendable {
         var progress: [PartitionName: CopyProgress] = [:]
         var failure: KafkaClientError?
         var recordCount = 0
+        /// How many records are older than the topic's `retention.ms`.
+        var expiredCount = 0
     }
 
     private typealias Setting = (name: String, value: String)
@@ -19,6 +22,7 @@ final class TopicRestore: Sendable {
     private static let partitionsAtOnce = 8
 
     private let topic: BackupManifest.Topic
+    private let commits: [BackupManifest.Commit]
     private let name: String
     private let folder: BackupFolder
     private let client: ClusterClient
@@ -26,11 +30,13 @@ final class TopicRestore: Sendable {
 
     init(
         _ topic: BackupManifest.Topic,
+        commits: [BackupManifest.Commit],
         as name: String,
         from folder: BackupFolder,
         to client: ClusterClient
     ) {
         self.topic = topic
+        self.commits = commits
         self.name = name
         self.folder = folder
         self.client = client
@@ -50,8 +56,24 @@ final class TopicRestore: Sendable {
         }
         try await putBack(lifted.map(\.name))
         try await adopt(topic.settings, isWritten: true)
-        let count = state.withLock { $0.recordCount }
+        let (count, expired) = state.withLock { ($0.recordCount, $0.expiredCount) }
         print("restored topic '\(name)': \(Words.count(count, "record"))")
+        guard expired > 0 else { return }
+        Terminal.say(
+            """
+            martlet restore: warning: '\(name)' has \(Words.count(expired, "record")) older than \
+            its retention.ms, which the brokers delete soon. To keep them, delete the topic and \
+            restore it with --no-retention
+            """
+        )
+    }
+
+    /// The time before which the topic's settings let records go; 0 if they keep all.
+    private var oldestKept: Int64 {
+        guard topic.settings["cleanup.policy"]?.contains("delete") != false,
+            let age = topic.settings["retention.ms"].flatMap({ Int64($0) }), age >= 0
+        else { return 0 }
+        return max(0, Terminal.wallClockMilliseconds - age)
     }
 
     private func create(_ replicationFactor: Int16?, _ lifted: [Setting]) async throws {
@@ -149,7 +171,10 @@ final class TopicRestore: Sendable {
         _ producer: Producer
     ) async throws {
         let place = PartitionName(name, partition.id)
-        state.withLock { $0.progress[place] = CopyProgress(source: partition.first, target: 0) }
+        let wanted = commits.filter { $0.partition == partition.id }.map(\.offset)
+        let progress = CopyProgress(source: partition.first, target: 0, wanted: wanted)
+        state.withLock { $0.progress[place] = progress }
+        let expired = 0..<oldestKept
         for file in partition.files {
             var reader = try BackupReader(folder, topic: topic.name, partition: partition.id, file)
             while let bytes = try reader.nextBatch() {
@@ -159,6 +184,9 @@ final class TopicRestore: Sendable {
                 state.withLock {
                     $0.progress[place]?.send(copy, next: batch.next)
                     $0.recordCount += copy.recordCount
+                    if expired.contains(batch.header.maxTimestamp) {
+                        $0.expiredCount += copy.recordCount
+                    }
                 }
                 try await producer.send(copy, to: place)
             }
@@ -180,7 +208,7 @@ final class TopicRestore: Sendable {
     // MARK: Groups
 
     /// Commits for groups where they go on; those that have members are left to them.
-    func commit(_ commits: [BackupManifest.Commit]) async throws {
+    func commit() async throws {
         let progress = state.withLock { $0.progress }
         for (group, commits) in Dictionary(grouping: commits, by: \.group).sorted(by: {
             $0.key < $1.key

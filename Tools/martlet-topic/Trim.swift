@@ -65,12 +65,14 @@ struct Trim: ToolCommand {
             guard !partitions.isEmpty else {
                 throw ToolFailure(.refused, "'\(name)' has no partition \(partition ?? 0)")
             }
-            if !yes { try await ask(partitions.map { PartitionName(name, $0) }, client) }
+            // What is written while the question waits was not shown, and stays.
+            let shown =
+                yes ? [:] : try await ask(partitions.map { PartitionName(name, $0) }, client)
             for id in partitions {
                 let place = PartitionName(name, id)
                 do throws(KafkaClientError) {
-                    var first = offset ?? -1
-                    if offset == nil, let time {
+                    var first = shown[place] ?? offset ?? -1
+                    if shown[place] == nil, offset == nil, let time {
                         first = try await client.offset(of: place, at: .timestamp(time))
                     }
                     let start = try await client.deleteRecords(of: place, before: first)
@@ -83,7 +85,12 @@ struct Trim: ToolCommand {
     }
 
     /// Shows what would go, and asks; nothing is asked where there is nothing.
-    private func ask(_ partitions: [PartitionName], _ client: ClusterClient) async throws {
+    ///
+    /// - Returns: the first offset that stays in each partition.
+    private func ask(
+        _ partitions: [PartitionName],
+        _ client: ClusterClient
+    ) async throws -> [PartitionName: Int64] {
         let starts = try await client.offsets(of: partitions, at: .earliest)
         let ends = try await client.offsets(of: partitions, at: .latest)
         var targets = ends
@@ -112,11 +119,12 @@ struct Trim: ToolCommand {
                 Words.grouped(deleted),
             ])
         }
-        guard count > 0 else { return }
+        guard count > 0 else { return targets }
         print(table.text, terminator: "")
         guard Terminal.confirm("Delete these records of topic '\(name)'?") else {
             throw ToolFailure(.refused, "nothing was deleted")
         }
+        return targets
     }
 
     private func explained(_ error: KafkaClientError, partition: Int32) -> any Error {

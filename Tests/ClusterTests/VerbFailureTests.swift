@@ -1,0 +1,145 @@
+import Backup
+import ClusterHarness
+import Disk
+import Glibc
+import Model
+import RecordBatch
+import Testing
+
+extension TestCluster {
+    /// Runs a verb; the shell reads its arguments, which may end with a redirection.
+    fileprivate func attempt(
+        _ verb: String,
+        _ arguments: String,
+        input: String? = nil
+    ) async throws -> CommandResult {
+        let tool = try Places.product("martlet-\(verb)")
+        let line = "exec '\(tool)' \(arguments) --bootstrap \(bootstrap)"
+        return try await runCommand("sh", ["-c", line], input: input, in: directory)
+    }
+
+    /// Runs a verb that has to succeed, and gives its output.
+    @discardableResult
+    func succeed(_ verb: String, _ arguments: String, input: String? = nil) async throws -> String {
+        let result = try await attempt(verb, arguments, input: input)
+        try #require(result.isSuccess, "\(result.report)")
+        return result.output
+    }
+}
+
+extension ClusterTests {
+    /// Verbs that move data, when something goes wrong on the way.
+    @Suite("Verbs under failures")
+    struct VerbFailureTests {
+        @Test func `verbs that move data report no success that they have not had`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 2
+            try await TestCluster.run("verb-failures", shape) { cluster in
+                try await cluster.succeed("topic", "create orders --partitions 1")
+                try await cluster.succeed("produce", "orders", input: "a\nb\nc\n")
+                let full = try await cluster.attempt("consume", "orders -e > /dev/full")
+                #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
+                let unread = try await cluster.attempt("produce", "orders < /")
+                #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
+                try await Self.failBackup(cluster)
+                try await Self.restoreOldRecords(cluster)
+                try await Self.trimWhileWritten(cluster)
+                try await Self.listWithoutLeader(cluster)
+            }
+        }
+
+        /// A run that fails leaves the offsets of groups as the run before has saved them.
+        private static func failBackup(_ cluster: TestCluster) async throws {
+            let folder = "\(cluster.directory)/nightly"
+            try await cluster.succeed("group", "reset billing orders --to 2 --yes")
+            try await cluster.succeed("backup", "orders --to \(folder)")
+            try await cluster.succeed("produce", "orders", input: "d\n")
+            let obstacle = "\(folder)/topics/orders/0/00000000000000000003.log.part"
+            try #require(mkdir(obstacle, 0o700) == 0)
+            #expect(try await !cluster.attempt("backup", "orders --to \(folder)").isSuccess)
+            #expect(try BackupFolder(folder).manifest().commits.map(\.offset) == [2])
+            try #require(rmdir(obstacle) == 0)
+            try await cluster.succeed("group", "reset billing orders --to 4 --yes")
+            try await cluster.succeed("backup", "orders --to \(folder)")
+            #expect(try BackupFolder(folder).manifest().commits.map(\.offset) == [4])
+        }
+
+        /// A backup of 300 records from 1970 with a gap behind each, as transactions leave it.
+        private static func makeBackup(_ path: String) throws {
+            let folder = BackupFolder(path)
+            var partition = BackupManifest.Partition(id: 0, first: 0, end: 600)
+            var writer = BackupWriter(folder, topic: "paid", partition)
+            for offset in stride(from: Int64(0), to: 600, by: 2) {
+                let bytes = RecordBatchBuilder.single(key: nil, value: [1], timestamp: 1)
+                var header = try #require(RecordBatchHeader(bytes))
+                header.baseOffset = Offset(offset)
+                let batch = header.batch(of: Array(bytes[RecordBatchHeader.size...]))
+                _ = try batch.withUnsafeBytes { try writer.append($0, next: offset + 2) }
+            }
+            try writer.finish()
+            partition.files = writer.takeFiles()
+            var manifest = BackupManifest(cluster: "", time: 1)
+            let settings = ["retention.ms": "604800000"]
+            manifest.topics = [
+                .init(
+                    name: "paid",
+                    id: "",
+                    replicationFactor: 1,
+                    settings: settings,
+                    partitions: [partition]
+                )
+            ]
+            manifest.topics[0].hasCommits = true
+            manifest.commits = [74, 77].map {
+                .init(group: "at-\($0)", topic: "paid", partition: 0, offset: $0, note: "")
+            }
+            try folder.save(manifest)
+        }
+
+        private static func restoreOldRecords(_ cluster: TestCluster) async throws {
+            let folder = "\(cluster.directory)/old"
+            try makeBackup(folder)
+            let typo = try await cluster.attempt("restore", "\(folder) paid ordres --as typo")
+            #expect(!typo.isSuccess && typo.errors.contains("ordres"), "\(typo.report)")
+            let restored = try await cluster.attempt("restore", folder)
+            #expect(restored.isSuccess && restored.errors.contains("300 records older than"))
+            #expect(try await cluster.succeed("group", "describe at-74 --export") == "paid,0,37\n")
+            #expect(try await cluster.succeed("group", "describe at-77 --export") == "paid,0,39\n")
+            let kept = try await cluster.attempt("restore", "\(folder) --as kept --no-retention")
+            #expect(kept.isSuccess && !kept.errors.contains("older than"), "\(kept.report)")
+            guard kept.isSuccess else { return }
+            try await eventually("the topic keeps its records") {
+                try await cluster.succeed("topic", "describe kept").contains("retention.ms=-1")
+            }
+        }
+
+        /// What is written while the question waits was not shown, and stays.
+        private static func trimWhileWritten(_ cluster: TestCluster) async throws {
+            let (answer, log) = ("\(cluster.directory)/answer", "\(cluster.directory)/trim.log")
+            try #require(mkfifo(answer, 0o600) == 0)
+            let keyboard = open(answer, O_RDWR | O_CLOEXEC)
+            defer { close(keyboard) }
+            let trim = try ChildProcess(
+                Places.product("martlet-topic"),
+                ["trim", "orders", "--before", "end", "--bootstrap", cluster.bootstrap],
+                environment: commandEnvironment(),
+                input: answer,
+                output: log,
+                errors: log
+            )
+            try await eventually("it asks") { readFile(log).contains("[y/N]") }
+            try await cluster.succeed("produce", "orders", input: "new\n")
+            try #require(write(keyboard, "y\n", 2) == 2)
+            #expect(try await trim.waitForExit(within: .seconds(60)) == .status(0))
+            #expect(try await cluster.succeed("consume", "orders -e") == "new\n")
+        }
+
+        /// A partition without a leader is not one without dead letters.
+        private static func listWithoutLeader(_ cluster: TestCluster) async throws {
+            try await cluster.succeed("topic", "create dead --partitions 8 --replication-factor 1")
+            cluster.broker(2).send(SIGKILL)
+            let listed = try await cluster.attempt("dead-letters", "list dead --all --timeout 1")
+            #expect(!listed.isSuccess, "\(listed.report)")
+        }
+    }
+}
