@@ -166,7 +166,8 @@ final class PartitionQueue {
         guard !isBusy, !isDraining, !isAbandoned, !waiting.isEmpty else { return }
         if needsIdentity { return fetchIdentity() }
         guard let address = producer.core.leader(of: name) else { return findLeader() }
-        while inFlight < options.window, !waiting.isEmpty, !isDraining {
+        // Followers count: a broker knows a batch again only while it is among its last five.
+        while inFlight + followerCount < options.window, !waiting.isEmpty, !isDraining {
             guard let connection = producer.core.openConnection(to: address) else {
                 return connect(to: address)
             }
