@@ -78,7 +78,9 @@ final class HalfChecks {
 
     /// Begins the checks that are due, as far as their check-back has room.
     func tick() {
-        guard queues.contains(where: { !$0.isEmpty }) else { return }
+        guard queues.contains(where: { !$0.isEmpty }),
+            leader.partition.knowsSettings
+        else { return }
         let configs = leader.configs
         let now = service.now()
         let (check, end) = (configs.halfCheck, now - configs.halfCheckMs)

@@ -76,8 +76,7 @@ extension Partition {
             )
         else { return false }
         if case .endSegment = command {
-            // With fewer bytes proposed than there are, its end is on its way.
-            guard proposedBytes >= history.open.bytes else { return false }
+            guard segmentEndsUnderWay == 0 else { return false }
             proposedBytes = 0
         }
         isTending = true
@@ -128,7 +127,14 @@ extension Partition {
         completion: @escaping (ProposalOutcome) -> Void
     ) {
         guard let replica else { return completion(.notLeader(.none)) }
-        replica.propose(command, completion: completion)
+        guard case .endSegment = command else {
+            return replica.propose(command, completion: completion)
+        }
+        segmentEndsUnderWay += 1
+        replica.propose(command) { [weak self] outcome in
+            self?.segmentEndsUnderWay -= 1
+            completion(outcome)
+        }
     }
 }
 

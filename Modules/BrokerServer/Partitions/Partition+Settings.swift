@@ -28,6 +28,13 @@ extension Shard {
     }
 }
 
+extension Partition {
+    /// Whether the metadata have the topic; they lack it after a start without a copy of them.
+    ///
+    /// Until then nothing may be given up by the default settings.
+    var knowsSettings: Bool { produces.shard.shared.metadata.topic(named: topic) != nil }
+}
+
 extension BrokerOptions {
     /// For how many keys the cleaning of a log has memory.
     var cleaningKeysMax: Int { compactionMemoryBytes / BatchCleaner.bytesPerKey }

@@ -97,7 +97,11 @@ public final class Partition {
     var openNoticed: Int64?
     /// Whether a command of this leader is on its way into the log.
     var isTending = false
+    /// How many ends of segments are on their way into the log.
+    var segmentEndsUnderWay = 0
     /// The bytes of batches since the last end of a segment, those on their way into the log too.
+    ///
+    /// It lacks what a former leader has written and this one has committed.
     var proposedBytes: UInt64 = 0
     /// What clients have asked to be forgotten and is on its way into the log.
     var trim: PendingTrim?

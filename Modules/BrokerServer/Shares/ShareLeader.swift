@@ -48,6 +48,7 @@ final class ShareLeader {
 
     /// Ends locks, and offers records whose pause is over; called ten times a second.
     func tick(_ now: ShareTime) {
+        guard partition?.knowsSettings == true else { return }
         for group in table.groups.keys.filter({ table.groups[$0]?.runs.isEmpty == false }) {
             let step = table.groups[group]?.expire(rules(of: group), now)
             if let step, !step.changes.isEmpty { take(step, of: group) { _ in } }

@@ -1,0 +1,124 @@
+import Disk
+import Metadata
+import Model
+import NIOCore
+import RaftHost
+import Testing
+
+@testable import BrokerServer
+
+/// Three calm brokers with the topic `t`.
+private final class CalmCluster: SimulatedCluster {
+    private var broken: String?
+
+    override var violation: String? { broken }
+
+    override func fail(_ violation: String) { broken = broken ?? violation }
+
+    /// The confirmed leader of the topic's only partition.
+    var leading: (host: SimulatedBroker, shard: Shard, partition: Partition)? {
+        for host in hosts {
+            guard let shard = host.broker?.shard, let partition = shard.table.partition("t", 0),
+                partition.isConfirmedLeader
+            else { continue }
+            return (host, shard, partition)
+        }
+        return nil
+    }
+
+    func begin(_ settings: [String: String]) throws {
+        calmDown()
+        let configs = TopicConfigs(settings.map { ConfigEntry($0.key, $0.value) })
+        try controllers.create(#require(TopicName("t")), partitions: 1, configs: configs)
+        pass(3_000_000)
+        until(20_000_000, "a leader") { leading != nil }
+    }
+
+    func end() { for host in hosts { host.tearDown() } }
+
+    /// Lets the leader append one record, and send it to its followers.
+    func append() throws {
+        let (host, _, partition) = try #require(leading)
+        let batch = try SampleRecord.batch([SampleRecord("one")])
+        partition.appendOwn(Array(batch.readableBytesView)) { _ in }
+        touch(host)
+    }
+}
+
+/// What a leader does with the things that it has not written itself.
+@Suite struct NewLeaderTests {
+    private static let day: Int64 = 86_400_000
+
+    @Test func `records expire when their leader has died before their commit`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["retention.ms": "3600000"])
+        let first = try #require(cluster.leading).host
+        try cluster.append()
+        cluster.fall(first, .nothing, for: 600_000_000)
+        cluster.until(20_000_000, "the next leader has the record") {
+            cluster.leading?.partition.highWatermark == 1
+        }
+        let (_, shard, partition) = try #require(cluster.leading)
+        var time = shard.unixMilliseconds
+        cluster.until(3_000_000, "the record is deleted") {
+            time += Self.day
+            partition.tend(now: time)
+            return partition.logStartOffset == 1
+        }
+        #expect(cluster.violation == nil)
+    }
+
+    @Test func `a segment whose end is on its way is not ended again`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin([:])
+        try cluster.append()
+        let (_, shard, partition) = try #require(cluster.leading)
+        cluster.until(3_000_000, "the commit") { partition.highWatermark == 1 }
+        let now = shard.unixMilliseconds
+        partition.tend(now: now)
+        partition.endSegment(now: now)
+        #expect(!partition.tend(now: now + 365 * Self.day))
+    }
+
+    @Test func `no dead letter is dropped while the topic's settings are not known`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["martlet.dead.letter.topic": "dead"])
+        try cluster.append()
+        let (_, shard, partition) = try #require(cluster.leading)
+        let runs = [ShareRun(first: 0, last: 0, deliveries: 1, state: .dead(.rejected))]
+        _ = partition.replica?.write(ShareNote(group: "g", content: .change(runs))) { _ in }
+        cluster.until(3_000_000, "the commit") { partition.shares.groups["g"] != nil }
+        // So it is after a start without a readable copy of the metadata.
+        shard.take(ClusterMetadata())
+        let leader = try #require(partition.leadShares())
+        shard.shares.tick()
+        #expect(leader.table.groups["g"]?.runs == runs)
+    }
+
+    @Test func `no half message is decided while the topic's settings are not known`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["martlet.delay.enable": "true"])
+        let (_, shard, partition) = try #require(cluster.leading)
+        var time = shard.unixMilliseconds
+        shard.delays.now = { time }
+        partition.propose([.add(.prepared, due: 0, name: "a", length: 0)]) { _ in }
+        cluster.until(3_000_000, "the commit") { partition.delays?.held.count(.prepared) == 1 }
+        func waitForDays() -> Int? {
+            for _ in 0..<100 {
+                time += Self.day
+                shard.delays.tick(1)
+            }
+            cluster.pass(500_000)
+            return partition.delays?.held.count(.prepared)
+        }
+        let known = shard.shared.metadata
+        shard.take(ClusterMetadata())
+        #expect(waitForDays() == 1)
+        shard.take(known)
+        #expect(waitForDays() == 0)
+    }
+}
