@@ -96,7 +96,11 @@ struct HeldMessages: Sendable {
         segmentEnds.append((index, offset))
         segmentEnds.removeAll { $0.index <= oldest }
         guard segmentEnds.count > Self.segmentEndsMax else { return }
-        segmentEnds = segmentEnds.enumerated().filter { $0.offset % 2 == 0 }.map(\.element)
+        // The one between the nearest neighbours goes, so that the others stay evenly spread.
+        let gaps = zip(segmentEnds, segmentEnds.dropFirst(2)).map {
+            $1.index.rawValue &- $0.index.rawValue
+        }
+        segmentEnds.remove(at: 1 + (gaps.indices.min { gaps[$0] < gaps[$1] } ?? 0))
     }
 
     /// The last end of a segment that has no record from an offset on; nil if none is known.
