@@ -167,6 +167,12 @@ extension OffsetsPartition {
             if let group = groups[id], !group.isIdle {
                 guard group.state == .stable, let topics = group.topicsInUse else { continue }
                 used = topics
+            } else if let group = groups[id],
+                store.groups[id]?.image?.members.isEmpty == false
+            {
+                // The log has refused the record that says since when the group is empty.
+                write([.group(id, group.image)]) { _ in }
+                continue
             }
             let records = store.expired(id, now: now, retention: retention, besides: used)
             let isGone = records.contains(.group(id, nil))

@@ -365,6 +365,25 @@ struct OffsetsPartitionTests {
         )
     }
 
+    @Test func `offsets are kept when the log has refused to note that their group is empty`()
+        throws
+    {
+        let driver = OffsetsPartitionDriver()
+        driver.log.lead(term: 1)
+        let member = driver.stableMember()
+        _ = driver.commit(9, member: member, generation: 1)
+        let week: UInt64 = 7 * 24 * 3_600
+        driver.clock.seconds += week
+        driver.log.refuses = true
+        _ = try driver.table.leave("g", [LeavingMember(memberID: member)]).get()
+        driver.log.refuses = false
+        for _ in 0..<2 { driver.table.expireOffsets() }
+        #expect(try driver.fetch()?.get()?.offsetCount == 1)
+        driver.wait(seconds: week)
+        driver.table.expireOffsets()
+        #expect(try driver.fetch()?.get() == nil)
+    }
+
     @Test func `offsets of a group with members do not expire`() throws {
         let driver = OffsetsPartitionDriver()
         driver.log.lead(term: 1)
