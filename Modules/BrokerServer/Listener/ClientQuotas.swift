@@ -13,15 +13,18 @@ final class QuotaBucket: Sendable {
     /// For so long a quota that is not used is kept, as Kafka does with its defaults; seconds.
     static let windowSeconds = 10
     private static let window = Int64(windowSeconds) * 1_000_000_000
-    /// The longest wait: a day, in nanoseconds.
-    private static let waitMax: Int64 = 86_400_000_000_000
 
+    /// The longest wait; nanoseconds.
+    private let waitMax: Int64
     /// What comes in within a second; above 0.
     private let rate: Double
     /// When everything will be paid, on the clock of `NIODeadline`; nanoseconds.
     private let end = Atomic<Int64>(0)
 
-    init(rate: Double) { self.rate = rate }
+    init(rate: Double, waitMax: TimeAmount = .hours(24)) {
+        self.rate = rate
+        self.waitMax = waitMax.nanoseconds
+    }
 
     /// The most that can be used at once without a wait afterwards.
     var amountMax: Int { Int(min(max(rate * Double(Self.windowSeconds), 1), 1e15)) }
@@ -29,10 +32,10 @@ final class QuotaBucket: Sendable {
     /// Counts what is used, and says how long the client has to wait now.
     func use(_ amount: Int, at now: NIODeadline) -> TimeAmount {
         let now = Int64(clamping: now.uptimeNanoseconds)
-        let cost = Int64(min(Double(max(0, amount)) / rate * 1e9, Double(Self.waitMax)))
+        let cost = Int64(min(Double(max(0, amount)) / rate * 1e9, Double(waitMax)))
         var before = end.load(ordering: .relaxed)
         while true {
-            let after = min(max(before, now - Self.window) + cost, now + Self.waitMax)
+            let after = min(max(before, now - Self.window) + cost, now + waitMax)
             let result = end.weakCompareExchange(
                 expected: before,
                 desired: after,
@@ -74,8 +77,11 @@ struct QuotaBuckets {
         let isFull = buckets.count >= Self.countMax
         if isFull ? now >= tidyTime : buckets.count >= tidyCount { tidy(at: now) }
         // The quota of request time is in per cent of one event loop: 100 means one second per
-        // second.
-        let bucket = QuotaBucket(rate: key.kind == .request ? key.limit * 1e7 : key.limit)
+        // second. Clients wait only a second for it, so what they owe could grow for hours.
+        let window = TimeAmount.seconds(Int64(QuotaBucket.windowSeconds))
+        let bucket =
+            key.kind == .request
+            ? QuotaBucket(rate: key.limit * 1e7, waitMax: window) : QuotaBucket(rate: key.limit)
         if buckets.count < Self.countMax { buckets[key] = bucket }
         return bucket
     }

@@ -39,6 +39,21 @@ struct ClientQuotaTests {
         #expect(QuotaBucket(rate: 1e-300).use(1, at: start) > .hours(23))
     }
 
+    @Test func `after hours above the quota of request time a client is soon free again`() {
+        var buckets = QuotaBuckets()
+        var now = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
+        let clients = QuotaEntity(clientID: QuotaSubject(name: "test"))
+        let key = QuotaBuckets.Key(kind: .request, clients: clients, limit: 1)
+        let bucket = buckets.bucket(key, at: now)
+        // No wait is longer than a second, so a client can take twice its share for hours.
+        for _ in 0..<7_200 {
+            now = now + .seconds(1)
+            _ = bucket.use(20_000_000, at: now)
+        }
+        #expect(bucket.use(0, at: now) >= .seconds(1))
+        #expect(bucket.use(0, at: now + .seconds(10)) == .zero)
+    }
+
     @Test func `the nearest of the eight levels counts, for all event loops together`() {
         let limits = SharedLimits(TestBroker.brokerOptions { _ in })
         let (here, there) = (ClientQuotas(limits), ClientQuotas(limits))
