@@ -64,7 +64,10 @@ enum TransactionHandlers {
         _ broker: Broker,
         _ request: KafkaRequest
     ) -> KafkaError? {
-        guard request.allows(.write, .topic(topic.name)) else { return .topicAuthorizationFailed }
+        // As in Kafka, nobody has the right to write to an internal topic.
+        guard request.allows(.write, .topic(topic.name)),
+            TopicName(topic.name)?.isInternal != true
+        else { return .topicAuthorizationFailed }
         let areThere = topic.partitions.allSatisfy { broker.metadata.holds(topic.name, $0) }
         return areThere ? nil : .unknownTopicOrPartition
     }

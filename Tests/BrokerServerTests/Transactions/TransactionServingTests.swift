@@ -91,6 +91,16 @@ import Testing
         return try #require(answer.transactionStates.first)
     }
 
+    @Test func `a producer cannot add an internal topic to its transaction`() async throws {
+        let (broker, client) = try await start()
+        let producer = try await initialize(client)
+        let errors = try await add(client, producer, [TopicName.transactionState.text])
+        #expect(Set(errors) == [KafkaError.topicAuthorizationFailed.rawValue])
+        #expect(try await describe(client).transactionState == "Empty")
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test(arguments: [1, 3])
     func `a transaction is begun, committed and complete`(shards: Int) async throws {
         let (broker, client) = try await start(shards: shards)
