@@ -1,4 +1,5 @@
 public import Disk
+import RaftLog
 import Settings
 
 /// What a daemon has for each of its data directories: threads that wait for that disk alone, and a
@@ -19,7 +20,8 @@ public struct DaemonDisk: Sendable {
         let files = RealFiles()
         return ReservedFiles(
             files,
-            reserve: DiskReserve(in: path, bytes: log.diskReserveBytes, files)
+            reserve: DiskReserve(in: path, bytes: log.diskReserveBytes, files),
+            urgentSuffix: StatePoint.fileSuffix
         )
     }
 }

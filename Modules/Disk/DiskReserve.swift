@@ -20,6 +20,8 @@ public final class DiskReserve: Sendable {
     /// One piece is a quarter of what is left, but at least this; bytes.
     private static let pieceBytesMin: UInt64 = 1 << 20
     private static let share: UInt64 = 50
+    /// The last part is a quarter of the whole reserve, but at most this; bytes.
+    private static let lastPartBytesMax: UInt64 = 4 << 20
 
     /// Describes the reserve of a directory; nothing is read or written yet.
     ///
@@ -48,13 +50,22 @@ public final class DiskReserve: Sendable {
     }
 
     /// Frees a piece; false when nothing was left to free.
-    public func give() -> Bool {
+    public func give() -> Bool { give(leaving: 0, piece: nil) }
+
+    /// Frees a piece, but nothing of the last part; false when only that is left.
+    func giveButLastPart() -> Bool {
+        let whole = (try? files.room(of: directory)).map(target) ?? 0
+        return give(leaving: min(whole / 4, Self.lastPartBytesMax), piece: nil)
+    }
+
+    /// Frees `piece` bytes, or the usual piece; false when no more than `kept` bytes were left.
+    func give(leaving kept: UInt64, piece: UInt64?) -> Bool {
         turn.withLock { _ in
             let size = size()
-            guard size > 0 else { return false }
-            let piece = max(Self.pieceBytesMin, size / 4)
+            guard size > kept else { return false }
+            let piece = min(piece ?? max(Self.pieceBytesMin, size / 4), size - kept)
             do throws(DiskError) {
-                try files.open(path, .write).truncate(to: size > piece ? size - piece : 0)
+                try files.open(path, .write).truncate(to: size - piece)
                 return true
             } catch { return false }
         }

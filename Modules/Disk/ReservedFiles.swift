@@ -8,17 +8,34 @@ public struct ReservedFiles: FileStore {
     /// What is given up when there is no room.
     public let reserve: DiskReserve
     private let files: any FileStore
+    private let urgentSuffix: String?
 
     /// Adds a reserve to a file system.
-    public init(_ files: any FileStore, reserve: DiskReserve) {
+    ///
+    /// - Parameter urgentSuffix: how the names of those files end without which no room can be
+    ///   made. The last part of the reserve is kept for them and for removals. With nil, every call
+    ///   may take all of it.
+    public init(_ files: any FileStore, reserve: DiskReserve, urgentSuffix: String? = nil) {
         self.files = files
         self.reserve = reserve
+        self.urgentSuffix = urgentSuffix
+    }
+
+    private func loan(for path: String) -> Loan {
+        guard let urgentSuffix else { return Loan(reserve, .all) }
+        let isUrgent = path.utf8.reversed().starts(with: urgentSuffix.utf8.reversed())
+        return Loan(reserve, isUrgent ? .allInSmallPieces : .allButLastPart)
+    }
+
+    private var loanForRemoval: Loan {
+        Loan(reserve, urgentSuffix == nil ? .all : .allInSmallPieces)
     }
 
     /// Opens a file.
     public func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any OpenFile {
-        let file = try reserve.lend { () throws(DiskError) in try files.open(path, mode) }
-        return mode == .read || mode == .scan ? file : ReservedFile(file, reserve)
+        let loan = loan(for: path)
+        let file = try loan.lend { () throws(DiskError) in try files.open(path, mode) }
+        return mode == .read || mode == .scan ? file : ReservedFile(file, loan)
     }
 
     /// The names in a directory.
@@ -36,22 +53,22 @@ public struct ReservedFiles: FileStore {
 
     /// Creates a directory.
     public func makeDirectory(_ path: String) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try files.makeDirectory(path) }
+        try loan(for: path).lend { () throws(DiskError) in try files.makeDirectory(path) }
     }
 
     /// Gives a file or directory another name.
     public func rename(_ path: String, to target: String) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try files.rename(path, to: target) }
+        try loan(for: path).lend { () throws(DiskError) in try files.rename(path, to: target) }
     }
 
     /// Removes a file; some file systems need room even for that.
     public func remove(_ path: String) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try files.remove(path) }
+        try loanForRemoval.lend { () throws(DiskError) in try files.remove(path) }
     }
 
     /// Removes an empty directory.
     public func removeDirectory(_ path: String) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try files.removeDirectory(path) }
+        try loanForRemoval.lend { () throws(DiskError) in try files.removeDirectory(path) }
     }
 
     /// Makes the names in a directory durable.
@@ -68,15 +85,34 @@ public struct ReservedFiles: FileStore {
     }
 }
 
-extension DiskReserve {
-    /// Makes a call, and repeats it with more room as long as the reserve has any.
-    fileprivate func lend<Value>(
-        _ body: () throws(DiskError) -> Value
-    ) throws(DiskError) -> Value {
+/// What a call may take of a reserve.
+private struct Loan: Sendable {
+    enum Extent { case all, allButLastPart, allInSmallPieces }
+
+    private let reserve: DiskReserve
+    private let extent: Extent
+
+    init(_ reserve: DiskReserve, _ extent: Extent) {
+        (self.reserve, self.extent) = (reserve, extent)
+    }
+
+    /// Makes a call, and repeats it with more room as long as the reserve has any for it.
+    func lend<Value>(_ body: () throws(DiskError) -> Value) throws(DiskError) -> Value {
+        // What is freed and not used is soon taken by others, so small pieces begin very small.
+        var piece: UInt64 = 4 << 10
         while true {
             do throws(DiskError) { return try body() } catch {
-                guard error.isOutOfRoom, give() else { throw error }
+                guard error.isOutOfRoom, give(piece) else { throw error }
+                piece = min(2 * piece, 1 << 30)
             }
+        }
+    }
+
+    private func give(_ smallPiece: UInt64) -> Bool {
+        switch extent {
+        case .all: reserve.give()
+        case .allButLastPart: reserve.giveButLastPart()
+        case .allInSmallPieces: reserve.give(leaving: 0, piece: smallPiece)
         }
     }
 }
@@ -84,11 +120,11 @@ extension DiskReserve {
 /// A file that is written to, with the reserve behind it.
 private final class ReservedFile: OpenFile {
     private let file: any OpenFile
-    private let reserve: DiskReserve
+    private let loan: Loan
 
-    init(_ file: any OpenFile, _ reserve: DiskReserve) {
+    init(_ file: any OpenFile, _ loan: Loan) {
         self.file = file
-        self.reserve = reserve
+        self.loan = loan
     }
 
     var path: String { file.path }
@@ -103,15 +139,15 @@ private final class ReservedFile: OpenFile {
     }
 
     func write(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try file.write(parts, at: position) }
+        try loan.lend { () throws(DiskError) in try file.write(parts, at: position) }
     }
 
     func writeBulk(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try file.writeBulk(parts, at: position) }
+        try loan.lend { () throws(DiskError) in try file.writeBulk(parts, at: position) }
     }
 
     func writeUncached(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try file.writeUncached(parts, at: position) }
+        try loan.lend { () throws(DiskError) in try file.writeUncached(parts, at: position) }
     }
 
     func writeOut(from start: UInt64, to end: UInt64?) { file.writeOut(from: start, to: end) }
@@ -123,6 +159,6 @@ private final class ReservedFile: OpenFile {
     func sync() throws(DiskError) { try file.sync() }
 
     func truncate(to size: UInt64) throws(DiskError) {
-        try reserve.lend { () throws(DiskError) in try file.truncate(to: size) }
+        try loan.lend { () throws(DiskError) in try file.truncate(to: size) }
     }
 }

@@ -12,6 +12,11 @@ public struct StatePoint: Equatable, Sendable {
     public let point: LogPoint
     /// The state machine's own bytes.
     public let state: [UInt8]
+
+    /// How the names of the files end at which a log can begin.
+    ///
+    /// No old segment is removed without such a file, so they need room even on a full disk.
+    public static let fileSuffix = ".\(StatePointFiles.ending)"
 }
 
 /// The files of a group's state points, `INDEX.state` in its directory.

@@ -52,6 +52,50 @@ extension ClusterTests {
             return read.output.split(separator: "\n").count
         }
 
+        private func topic(_ words: [String], _ cluster: TestCluster) async throws {
+            let result = try await runCommand(
+                Places.product("martlet-topic"),
+                words + ["--bootstrap", cluster.bootstrap],
+                in: "/tmp"
+            )
+            try #require(result.isSuccess, "\(result.report)")
+        }
+
+        @Test func `deleting records makes room after segments have taken all that they could`()
+            async throws
+        {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            // Records are taken until some find no room in their segment.
+            shape.brokerSettings = [
+                "disk_full_percent": "0", "wal_file_bytes": "8MiB", "wal_files": "2",
+            ]
+            try await withDisk("64m") {
+                try await TestCluster.run("trim", shape) { cluster in
+                    let broker = cluster.broker(1)
+                    try await topic(["create", "logs"], cluster)
+                    #expect(try await produce(10_000, to: "logs", cluster))
+                    try await eventually("the broker has its reserve") {
+                        access("\(broker.dataDirectory)/reserve", F_OK) == 0
+                    }
+                    _ = try await runCommand(
+                        "dd",
+                        ["if=/dev/zero", "of=\(cluster.directory)/other", "bs=64k"],
+                        in: "/tmp"
+                    )
+                    try await eventually("the disk is full") {
+                        if try await broker.metric("martlet_disk_state") == 2 { return true }
+                        _ = try await produce(500, to: "logs", cluster)
+                        return false
+                    }
+                    try await topic(["trim", "logs", "--before", "end", "--yes"], cluster)
+                    try await eventually("records are taken again") {
+                        try await produce(1, to: "logs", cluster)
+                    }
+                }
+            }
+        }
+
         @Test
         func `brokers serve, restart and delete on a full disk, and write when there is room`()
             async throws

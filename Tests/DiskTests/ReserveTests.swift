@@ -75,4 +75,24 @@ import Testing
             DiskRoom(bytesFree: 9, bytesTotal: 10, filesFree: 1, filesTotal: 50).percentFree == 2
         )
     }
+
+    @Test func `the last part of a reserve is for the files without which no room is made`() throws
+    {
+        let files = try makeFiles()
+        let reserve = DiskReserve(in: "/data", bytes: 32 << 10, files)
+        files.setCapacity(1 << 30)
+        reserve.refill(keeping: 5)
+        let reserved = ReservedFiles(files, reserve: reserve, urgentSuffix: ".state")
+        let log = try reserved.open("/data/1.log", .create)
+        // The reserve is a fiftieth of this disk, and nothing else is free.
+        try files.open("/data/other", .create).allocate(from: 0, to: 49 * (32 << 10))
+        files.setCapacity(files.usedBytes)
+        for number in 1...2 {
+            // As a segment does, it takes what it can get.
+            let block = [UInt8](repeating: 7, count: 1 << 10)
+            while (try? log.write(block, at: log.size())) != nil {}
+            if number == 1 { #expect(reserve.bytes == 8 << 10) }
+            try reserved.open("/data/\(number).state", .create).write(block, at: 0)
+        }
+    }
 }
