@@ -432,7 +432,8 @@ final class GroupStore: @unchecked Sendable {
         }
     }
 
-    private func viewWritten() {
+    /// Shows readers how far the segments go, and what waits for them.
+    func viewWritten() {
         view.withLock { view in
             view.written = written
             view.unwritten = pending

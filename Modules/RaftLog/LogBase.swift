@@ -369,6 +369,9 @@ extension SegmentReader {
         maxBytes: Int
     ) throws(RaftLogError) -> ByteBuffer {
         guard let base = view.base, from < view.start.nextOffset else {
+            if from >= view.written.nextOffset, from < below {
+                return try unwrittenBatches(from: from, below: below, maxBytes: maxBytes)
+            }
             return try batches(from: from, below: below, maxBytes: maxBytes)
         }
         return try readBase(base) { reader throws(RaftLogError) in

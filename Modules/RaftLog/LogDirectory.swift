@@ -347,9 +347,7 @@ extension LogDirectory {
     ) {
         let isEnough = { @Sendable (view: GroupView) in view.written.index >= from }
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> [Entry] in
-            let end = min(to, reader.view.written.index + 1)
-            guard from < end else { throw .outOfRange }
-            return try reader.entries(from: from, to: end, maxBytes: maxBytes)
+            try reader.durableEntries(from: from, to: to, maxBytes: maxBytes)
         }
         read(group, until: isEnough, body, completion: completion)
     }

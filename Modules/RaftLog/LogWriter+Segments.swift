@@ -315,6 +315,8 @@ extension LogWriter {
             do throws(DiskError) {
                 left = try self.withSegments { () throws(DiskError) -> Int in
                     guard !self.hasFailed, store.isWaiting, !self.hasNoRoomForSegments else {
+                        // What waits for room is read from memory, as it is at this moment.
+                        if store.isWaiting { store.viewWritten() }
                         return 0
                     }
                     let bytes = bytes ?? store.pendingBytes

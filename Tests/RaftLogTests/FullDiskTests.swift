@@ -1,6 +1,7 @@
 import Disk
 import Glibc
 import Model
+import NIOCore
 import Raft
 import Testing
 
@@ -408,5 +409,40 @@ import Testing
     private func removeAll(_ path: String, _ files: RealFiles) {
         for name in (try? files.list(path)) ?? [] { try? files.remove("\(path)/\(name)") }
         try? files.removeDirectory(path)
+    }
+
+    @Test func `what waits for room is read as it is now, also after a restart`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        try append(1, to: log, harness)
+        fill(harness.files)
+        try append(6, to: log, harness)
+        func check(_ harness: Harness, count: Int) throws {
+            #expect(harness.directory.room()?.isShort == true)
+            let entries = try harness.readAll(#require(harness.groups[1001]))
+            #expect(entries.count == count)
+            for (offset, entry) in entries.enumerated() {
+                let read = Box<Result<[UInt8], RaftLogError>>()
+                harness.directory.readBatches(
+                    1001,
+                    from: Offset(Int64(offset)),
+                    below: Offset(Int64(count)),
+                    maxBytes: 1
+                ) { read.set($0.map { Array($0.readableBytesView) }) }
+                harness.run()
+                #expect(try read.value?.get() == entry.payload.copyBytes())
+                #expect(
+                    BatchPayload(bytes: entry.payload.copyBytes())?.baseOffset.rawValue
+                        == Int64(offset)
+                )
+            }
+        }
+        try check(harness, count: 7)
+        // Nothing is tried again in between, which would show readers the new entry anyway.
+        try append(1, to: log, harness)
+        try check(harness, count: 8)
+        try harness.close()
+        fill(harness.files)
+        try check(try Harness(harness.files), count: 8)
     }
 }
