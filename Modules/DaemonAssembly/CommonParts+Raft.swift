@@ -1,6 +1,7 @@
 public import Daemon
 import Disk
 import InterBroker
+import InterBrokerProtocol
 public import Model
 public import NIOCore
 public import RaftHost
@@ -67,6 +68,11 @@ extension CommonParts {
         options change: (inout RaftLogOptions) -> Void = { _ in },
         onFailure: @escaping @Sendable (RaftLogError) -> Void
     ) throws(RaftLogError) -> (LogDirectory, [GroupLog]) {
+        // Else the first file of the write-ahead log would fail as if the disk were full.
+        if let room = try? disk.files.room(of: disk.path), room.bytesTotal == 0, room.bytesFree == 0
+        {
+            throw .roomUnknown(path: disk.path)
+        }
         var options = RaftLogOptions()
         options.walFileBytes = settings.log.walFileBytes
         options.walFilesMax = settings.log.walFiles
@@ -206,10 +212,11 @@ extension CommonParts {
             guard count % 10 == 0 else { return }
             for probe in probes { probe() }
         }
-        let limits = DiskLimits(
+        var limits = DiskLimits(
             lowPercent: settings.log.diskLowPercent,
             fullPercent: settings.log.diskFullPercent
         )
+        limits.keepsRecords = role == .broker
         for (disk, directory) in zip(disks, manager.directories) {
             manager.watchDisk(
                 limits,

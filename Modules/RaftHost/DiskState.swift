@@ -4,6 +4,8 @@ public struct DiskLimits: Equatable, Sendable {
     public var lowPercent: Int
     /// Below this it takes no more of clients' records; default 2, never above `lowPercent`.
     public var fullPercent: Int
+    /// Whether clients' records come to this daemon; none come to a controller.
+    public var keepsRecords = true
 
     /// The defaults, or others.
     public init(lowPercent: Int = 5, fullPercent: Int = 2) {

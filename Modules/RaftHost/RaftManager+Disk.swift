@@ -17,6 +17,10 @@ struct DiskView {
     var allowance: UInt64 = 0
     /// Whether a look at the disk is under way.
     var isLooking = false
+    /// Whether a second has passed since the last look that tried again what waits for room.
+    var isLookDue = false
+    /// Whether so little is left above the limit that clients could fill it within a second.
+    var isNearLimit = false
     /// Whether the end of the allowance was reported.
     var hasRefused = false
 }
@@ -46,7 +50,10 @@ extension RaftManager {
     /// How many ticks lie between two looks at the disk: one second.
     private static let lookTicks: UInt64 = 10
 
-    /// Looks at the room on the disk, now and then once a second.
+    /// With less room than this above the limit, the disk is looked at in every tick; bytes.
+    private static let nearLimitBytes: UInt64 = 1 << 30
+
+    /// Looks at the room on the disk, now and then at least once a second.
     ///
     /// To be called on the manager of each shard, for each of its directories in their order; later
     /// the first one looks for all of them.
@@ -70,12 +77,16 @@ extension RaftManager {
         guard shard.number == 0 else { return }
         onTick { [unowned self] ticks in
             let storage = storages[number]
-            guard ticks % Self.lookTicks == 0, !storage.disk.isLooking else { return }
-            storage.disk.isLooking = true
+            if ticks % Self.lookTicks == 0 { storage.disk.isLookDue = true }
+            let isDue = storage.disk.isLookDue
+            guard isDue || storage.disk.isNearLimit, !storage.disk.isLooking else { return }
+            (storage.disk.isLooking, storage.disk.isLookDue) = (true, false)
             let hasRoom = storage.disk.state == .ample
             executor.run {
-                if hasRoom { reserve.refill(keeping: limits.lowPercent) }
-                log.tryAgain()
+                if isDue {
+                    if hasRoom { reserve.refill(keeping: limits.lowPercent) }
+                    log.tryAgain()
+                }
                 let look = DiskLook(log, reserve)
                 common.tellDiskWatchers { $0.take(look, of: $0.storages[number]) }
             }
@@ -103,6 +114,9 @@ extension RaftManager {
         )
         storage.disk.state = state
         storage.metrics.state.set(state.rawValue)
+        let limit = look.room.disk.bytesTotal / 100 * UInt64(storage.disk.limits.fullPercent)
+        storage.disk.isNearLimit =
+            state != .full && look.room.disk.bytesFree < limit + Self.nearLimitBytes
         // Half of what is left is kept for everything but clients' records. The shards share the
         // other half.
         let half = (look.room.disk.bytesFree + look.held) / 2 / UInt64(shard.map.count)
@@ -123,6 +137,7 @@ extension RaftManager {
             after: before,
             percentFree: storage.disk.percentFree,
             of: storages.count > 1 ? storage.log.path : nil,
+            keepsRecords: storage.disk.limits.keepsRecords,
             logger
         )
         sender?.tellPeers(isDiskFull: areAllDisksFull)

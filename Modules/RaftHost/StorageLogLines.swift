@@ -20,12 +20,18 @@ public enum StorageLogLines {
         after before: DiskState,
         percentFree: Double,
         of directory: String?,
+        keepsRecords: Bool,
         _ logger: Logger
     ) {
         let disk = directory.map { "The disk of \($0)" } ?? "The disk"
         let records = "clients' records" + (directory == nil ? "" : " for partitions there")
         let percent = "\(Int(percentFree)) % are free"
         switch state {
+        case .full where !keepsRecords:
+            logger.error(
+                "\(disk) is full (\(percent)): the metadata can take only a few more changes",
+                metadata: ["message-id": "\(MessageID.diskFull)"]
+            )
         case .full:
             logger.error(
                 """

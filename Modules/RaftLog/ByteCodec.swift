@@ -2,8 +2,10 @@ import Model
 import Raft
 
 /// Bytes that do not have the shape which their format demands.
-struct FormatError: Error, Equatable {
+struct FormatError: Error, Equatable, CustomStringConvertible {
     let reason: String
+
+    var description: String { reason }
 
     init(_ reason: String) { self.reason = reason }
 }

@@ -88,6 +88,8 @@ public enum RaftLogError: Error, Equatable, Sendable {
     /// The write-ahead log is damaged, and the disk has no room for what it holds; so many bytes
     /// are missing.
     case noRoomToRecover(path: String, bytes: UInt64)
+    /// The file system of a data directory does not say how much room it has.
+    case roomUnknown(path: String)
     /// No such group.
     case unknownGroup(RaftGroupID)
     /// The group exists already.
@@ -156,6 +158,11 @@ extension RaftLogError: CustomStringConvertible {
             the write-ahead log in \(path) is damaged, and the disk has no room for what it holds: \
             free at least \((bytes >> 20) + 1) MiB on that file system, outside of this directory, \
             and start again; nothing is lost by waiting
+            """
+        case .roomUnknown(let path):
+            """
+            the file system of \(path) does not say how much room it has, as ramfs and a tmpfs \
+            without a size do not: choose a data directory on another one
             """
         case .unknownGroup(let group): "there is no Raft group \(group)"
         case .groupExists(let group): "Raft group \(group) exists already"

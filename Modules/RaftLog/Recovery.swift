@@ -73,7 +73,16 @@ struct Recovery {
         fileSystem = files.ownFileSystem(of: root)
     }
 
+    /// Both folders are made before the directory gets its identity, so none can be missing.
+    private func requireFolders() throws(RaftLogError) {
+        let names = try reading { () throws(DiskError) in try files.list(root) }
+        for name in ["wal", "partitions"] where !names.contains(name) {
+            throw .damaged(path: root, reason: "its folder \(name) is missing")
+        }
+    }
+
     func run() throws(RaftLogError) -> RecoveredState {
+        try requireFolders()
         try reading { () throws(DiskError) in
             // A process that was killed may have left names that only the kernel knows.
             for path in [root, "\(root)/wal", "\(root)/partitions"] {

@@ -106,6 +106,26 @@ import Testing
         }
     }
 
+    @Test(arguments: ["wal", "partitions"])
+    func `a folder that is missing is named, with the remedy`(name: String) async throws {
+        try await open(try makeParts()).close()
+        try FileManager.default.removeItem(atPath: "\(data)/\(name)")
+        let reason = "cannot open the log: \(data) is damaged: its folder \(name) is missing"
+        await #expect(throws: DaemonFailure(status: .storage, reason: reason + "; start anew")) {
+            _ = try await self.open(try self.makeParts())
+        }
+    }
+
+    @Test func `a file system that does not tell its room is not taken for a full one`() throws {
+        // Like ramfs it has no blocks, and no right is needed to mount it.
+        try FileManager.default.createSymbolicLink(atPath: data, withDestinationPath: "/proc")
+        let common = try makeParts()
+        let failure = #expect(throws: DaemonFailure.self) {
+            _ = try common.openLog(cluster: nil, remedy: "")
+        }
+        #expect(failure?.reason.contains("does not say how much room it has") == true)
+    }
+
     @Test func `a port that is taken is named with its key`() async throws {
         let other = ConsoleServer(group: MultiThreadedEventLoopGroup.singleton) {
             HealthReport(isHealthy: true, status: "other")

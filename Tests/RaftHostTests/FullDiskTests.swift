@@ -166,4 +166,29 @@ import Testing
         cluster.kill(last)
         #expect(try propose("never", to: leader, in: cluster, .copied(3)) == .uncopied)
     }
+
+    @Test func `a disk with little room is seen to be full long before a second is over`() throws {
+        let (cluster, leader) = try started()
+        // At several moments of a second.
+        for _ in 0..<3 {
+            leader.files.setCapacity(leader.files.usedBytes + (100 << 20))
+            _ = cluster.run(ticks: 13) { false }
+            #expect(leader.manager?.diskState == .ample)
+            fill(leader)
+            #expect(cluster.run(ticks: 2) { leader.manager?.diskState == .full })
+        }
+    }
+
+    @Test func `a daemon without clients does not say that it refuses their records`() throws {
+        let cluster = HostCluster(hosts: 1)
+        let host = cluster.hosts[0]
+        try cluster.start(host)
+        var limits = DiskLimits()
+        limits.keepsRecords = false
+        fill(host)
+        let reserve = DiskReserve(in: "/data", bytes: 0, host.files)
+        host.manager?.watchDisk(limits, reserve: reserve, on: host.reader)
+        let lines = host.log.texts.filter { $0.hasPrefix("The disk is full") }
+        #expect(lines.map { $0.contains("records") } == [false])
+    }
 }
