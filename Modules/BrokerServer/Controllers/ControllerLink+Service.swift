@@ -45,6 +45,7 @@ extension ControllerLink {
         registration.logAge = configuration.logAge().map {
             state.told($0, acceptance: configuration.acceptance)
         }
+        try? await state.forgetRefusals(ofReplaced: configuration.furtherLogs())
         registration.moreDirectories = state.told(configuration.furtherLogs())
         let answer: RegisterBrokerResponse
         do throws(InterBrokerError) {

@@ -1,3 +1,4 @@
+import Disk
 public import InterBrokerProtocol
 public import Model
 import Synchronization
@@ -88,7 +89,35 @@ extension BrokerStateFile {
         guard !more.isEmpty else { return }
         try await change { state in
             for told in more {
-                state.change(told.directoryID) { $0.refusedLog = told.logAge.found }
+                state.change(told.directoryID) { directory in
+                    directory.refusedLog = told.logAge.found
+                    let path = directory.place.path
+                    let isMarked = (try? self.files.replace(Self.mark, in: path, with: [])) != nil
+                    directory.isMarked = isMarked ? true : nil
+                }
+            }
+        }
+    }
+
+    /// The file in a further directory which says that this copy of it was refused.
+    private static let mark = "refused"
+
+    /// Forgets the refusals of those directories that are other copies than the refused ones.
+    ///
+    /// The refusal stands in the first directory, and stays there when the right copy of another
+    /// one is put back. Only the mark goes with the copy.
+    func forgetRefusals(ofReplaced logs: [FurtherLog]) async throws {
+        let known = state.withLock { $0.directories } ?? []
+        guard known.contains(where: { $0.isMarked == true }) else { return }
+        try await change { state in
+            for log in logs {
+                state.change(log.id) { directory in
+                    guard directory.isMarked == true,
+                        let names = try? self.files.list(directory.place.path),
+                        !names.contains(Self.mark)
+                    else { return }
+                    (directory.refusedLog, directory.isMarked) = (nil, nil)
+                }
             }
         }
     }
@@ -105,8 +134,15 @@ extension BrokerStateFile {
         guard isNews else { return }
         try await change { state in
             for log in logs {
-                state.change(log.id) { ($0.refusedLog, $0.acceptance) = (nil, log.acceptance) }
+                state.change(log.id) {
+                    ($0.refusedLog, $0.isMarked, $0.acceptance) = (nil, nil, log.acceptance)
+                }
             }
+        }
+        // Only now: a copy without its mark is taken for another one.
+        for directory in known
+        where directory.isMarked == true && logs.contains(where: { $0.id == directory.place.id }) {
+            try? files.remove("\(directory.place.path)/\(Self.mark)")
         }
     }
 }

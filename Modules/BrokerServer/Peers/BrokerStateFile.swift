@@ -39,6 +39,8 @@ public final class BrokerStateFile: ControllerEpochStore {
             public var place: KnownDirectory
             /// What the controllers refused as an older copy.
             public var refusedLog: UInt64?
+            /// Whether the copy that they refused has got a file that says so; nil if not.
+            public var isMarked: Bool?
             /// The last acceptance with which they have let it in.
             public var acceptance: UInt32?
             /// Whether it failed while the broker ran; nil if not.
@@ -47,6 +49,7 @@ public final class BrokerStateFile: ControllerEpochStore {
             private enum CodingKeys: String, CodingKey {
                 case place
                 case refusedLog = "refused_log"
+                case isMarked = "is_marked"
                 case acceptance
                 case hasFailed = "has_failed"
             }
@@ -99,7 +102,7 @@ public final class BrokerStateFile: ControllerEpochStore {
     private static let name = "broker.json"
 
     private let directory: String
-    private let files: any FileStore
+    let files: any FileStore
     private let executor: any DiskExecutor
     let state: Mutex<State>
 

@@ -202,4 +202,40 @@ import Testing
         #expect(try told(log(found: 9, acceptance: 3)) == log(found: 9, acceptance: 3).age)
         executor.stop()
     }
+
+    @Test func `the right copy of a directory is let in after an older one was refused`()
+        async throws
+    {
+        for path in ["/state", "/copy"] { try files.makeDirectory(path) }
+        let executor = ThreadExecutor(name: "state")
+        defer { executor.stop() }
+        let place = KnownDirectory(path: "/copy", id: DirectoryID(UniqueID(high: 2, low: 2)))
+        let log = FurtherLog(id: place.id, age: LogAge(found: 90, reached: 99), acceptance: 0)
+        /// What a start with these directories tells of the further one.
+        func start(with logs: [FurtherLog]) async throws -> (BrokerStateFile, found: UInt64?) {
+            let state = try BrokerStateFile.open(
+                directory: "/state",
+                broker: 1,
+                files: files,
+                executor: executor
+            )
+            try await state.save([place])
+            try await state.forgetRefusals(ofReplaced: logs)
+            return (state, state.told(logs)?.first?.logAge.found)
+        }
+        let old = FurtherDirectory(directoryID: place.id, logAge: LogAge(found: 5, reached: 6))
+        try await start(with: [log]).0.refused([old])
+        #expect(try await start(with: [log]).found == 5, "the same copy, which has written more")
+        // Its disk is not mounted for one start.
+        try files.rename("/copy/refused", to: "/state/aside")
+        _ = try await start(with: [])
+        try files.rename("/state/aside", to: "/copy/refused")
+        #expect(try await start(with: [log]).found == 5)
+        try files.remove("/copy/refused")
+        let (state, found) = try await start(with: [log])
+        #expect(found == 90, "another copy")
+        try await state.refused([old])
+        try await state.admitted([log])
+        #expect(try files.list("/copy").isEmpty)
+    }
 }
