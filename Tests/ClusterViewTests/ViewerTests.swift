@@ -112,6 +112,25 @@ import Testing
         )
     }
 
+    @Test func `no repair is promised where no other copy is in sync`() {
+        func advice(inSync: [Int32]) -> String? {
+            var cluster = cluster(partitions: 1, led: 1)
+            cluster.topics[0].partitions[0].inSync = inSync
+            cluster.brokers[0].condition = BrokerCondition(diskState: 0, damagedCopies: 1)
+            let report = ClusterReport(
+                cluster: cluster,
+                moves: [],
+                controllers: .failure(.closed),
+                copiesMin: [:],
+                leavingBrokers: [],
+                addresses: [:]
+            )
+            return Finding.all(report).first { $0.what.contains("damaged data") }?.advice
+        }
+        #expect(advice(inSync: [1])?.hasPrefix("No other copy can repair") == true)
+        #expect(advice(inSync: [1, 2])?.hasPrefix("Other copies repair") == true)
+    }
+
     @Test func `the survey of a large cluster is kept for long only while nothing changes`() {
         var life = SurveyLife()
         let start = ContinuousClock.now

@@ -167,15 +167,27 @@ public struct Finding: Encodable, Equatable, Sendable {
                 findings.append(
                     Finding(
                         what: "Broker \(broker.id) has damaged data in \(copies).",
-                        advice:
-                            "Other copies repair them by themselves. If it comes again, look at "
-                            + "the disk: dmesg; smartctl -a",
+                        advice: adviceOnDamage(of: broker.id, report),
                         problem: .damage(broker: broker.id)
                     )
                 )
             }
             return findings
         }
+    }
+
+    /// Brokers tell only how many of their copies are damaged, and not which ones.
+    private static func adviceOnDamage(of broker: Int32, _ report: ClusterReport) -> String {
+        let held = report.cluster.topics.flatMap(\.partitions).filter {
+            $0.replicas.contains(broker)
+        }
+        let repair =
+            held.contains { $0.inSync.contains { $0 != broker } }
+            ? "Other copies repair them by themselves. What no other copy has whole is lost"
+            : "No other copy can repair them: these records are lost"
+        return "\(repair), and readers and new copies stop there. The broker's journal names the "
+            + "offsets; martlet topic trim deletes all records up to them. Look at the disk, too: "
+            + "dmesg; smartctl -a"
     }
 
     /// Copies that are behind although their brokers answer; others are those brokers' matter.
