@@ -282,6 +282,13 @@ group_max_size: 10000
 # unit: minutes | default: 10080 (a week) | 1 to 5256000
 offsets_retention_minutes: 10080
 
+# What the members and offsets of all groups in one partition of __consumer_offsets may hold; one group
+# gets half of it at most. An offset counts 128 bytes, and more with a long note. When it is full, new
+# members and offsets are refused, and those that are there go on. The broker may need two or three times
+# as much memory, for each of these partitions that it has.
+# unit: bytes, KiB, MiB, GiB | default: 32MiB | 1MiB to 64GiB
+offsets_partition_memory_bytes: 32MiB
+
 # The longest transaction that a producer may ask for, by its transaction.timeout.ms. One that lasts
 # longer than its producer has asked for is aborted. Committed readers wait behind it until then.
 # unit: milliseconds | default: 900000 (15 minutes) | 1 to 86400000

@@ -46,6 +46,7 @@ extension BrokerSettings {
         options.consumerGroups.sessionTimeoutMin = TimeAmount(groups.sessionTimeoutMin)
         options.consumerGroups.sessionTimeoutMax = TimeAmount(groups.sessionTimeoutMax)
         options.consumerGroups.membersMax = groups.membersMax
+        options.consumerGroups.partitionBytesMax = groups.partitionMemoryBytes
         options.consumerGroups.offsetsRetention = TimeAmount(groups.offsetsRetention)
         options.transactionTopicPartitions = Int32(clamping: transactions.topicPartitions)
         options.transactionTopicReplicationFactor = transactions.topicReplicas.map {

@@ -13,6 +13,9 @@ public struct GroupSettings: Equatable, Sendable {
     /// `offsets_retention_minutes`: how long a group without members keeps its offsets; 1 min to 10
     /// years, default a week.
     public var offsetsRetention: Duration
+    /// `offsets_partition_memory_bytes`: for the members and offsets of the groups in one partition
+    /// of `__consumer_offsets`; 1 MiB to 64 GiB, default 32 MiB.
+    public var partitionMemoryBytes: Int
 }
 
 extension SettingsReader {
@@ -38,6 +41,11 @@ extension SettingsReader {
             membersMax: integer("group_max_size", default: 10_000, in: 1...10_000),
             offsetsRetention: .seconds(
                 60 * integer("offsets_retention_minutes", default: 7 * 1_440, in: 1...5_256_000)
+            ),
+            partitionMemoryBytes: bytes(
+                "offsets_partition_memory_bytes",
+                default: 32 << 20,
+                in: (1 << 20)...(64 << 30)
             )
         )
         if settings.sessionTimeoutMax < settings.sessionTimeoutMin {

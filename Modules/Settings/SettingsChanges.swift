@@ -92,6 +92,7 @@ extension BrokerSettings {
         keys.compare("group_max_session_timeout_ms", \.groups.sessionTimeoutMax)
         keys.compare("group_max_size", \.groups.membersMax)
         keys.compare("offsets_retention_minutes", \.groups.offsetsRetention)
+        keys.compare("offsets_partition_memory_bytes", \.groups.partitionMemoryBytes)
         keys.compare("transaction_max_timeout_ms", \.transactions.timeoutMax)
         keys.compare("transactional_id_expiration_minutes", \.transactions.idExpiration)
         keys.compare("delayed_messages_max", \.delayedMessagesMax)

@@ -28,6 +28,7 @@ import Testing
         "client_memory_bytes": "128MiB", "compaction_memory_bytes": "32MiB",
         "group_min_session_timeout_ms": "7", "group_max_session_timeout_ms": "7000",
         "group_max_size": "7", "offsets_retention_minutes": "7",
+        "offsets_partition_memory_bytes": "7MiB",
         "transaction_topic_partitions": "7", "transaction_topic_replication_factor": "7",
         "transaction_max_timeout_ms": "7", "transactional_id_expiration_minutes": "7",
         "delayed_messages_max": "7000",

@@ -130,6 +130,7 @@ final class ConsumerGroupCoordinator {
         partition.surroundings = surroundings.modern
         let logger = logger
         partition.loaded = { BrokerLogLines.loadedGroups(of: $0, logger) }
+        partition.lackedRoom = { BrokerLogLines.noRoom(forGroup: $1, in: $0, logger) }
         partitions[number] = partition
         return partition
     }
@@ -228,6 +229,18 @@ extension BrokerLogLines {
             written by a newer release, or damaged
             """,
             metadata: metadata
+        )
+    }
+
+    static func noRoom(forGroup group: String, in partition: OffsetsPartition, _ logger: Logger) {
+        let topic = TopicName.consumerOffsets.text
+        logger.warning(
+            """
+            The groups of \(topic)-\(partition.partition) hold too much: new members or offsets of \
+            group \(String(group.unicodeScalars.prefix(255))) are refused. Delete groups that \
+            nobody needs, or raise offsets_partition_memory_bytes
+            """,
+            metadata: ["MARTLET_TOPIC": "\(topic)", "MARTLET_PARTITION": "\(partition.partition)"]
         )
     }
 }

@@ -23,6 +23,9 @@ public struct ConsumerGroupSettings: Sendable {
     public var groupBytesMax = 1_000_000
     /// Groups with members, or once stored, of one partition of `__consumer_offsets`; 10,000.
     public var groupsMax = 10_000
+    /// Bytes of the members and offsets of all groups of one partition of `__consumer_offsets`;
+    /// 32 MiB.
+    public var partitionBytesMax = 32 << 20
     /// Offsets of one group; 100,000.
     public var groupOffsetsMax = 100_000
     /// Bytes of one batch of records, more only for a single one; 1 MiB less its headers.

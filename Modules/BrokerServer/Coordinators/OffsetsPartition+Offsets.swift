@@ -75,7 +75,13 @@ extension OffsetsPartition {
         in transaction: OffsetsTransaction? = nil,
         completion: @escaping ([KafkaError?]) -> Void
     ) {
-        let checks = check(offsets, of: id)
+        var checks = check(offsets, of: id)
+        let growths = zip(offsets, checks).map { one, error in
+            error == nil ? growth(of: id, by: one, of: transaction?.producerID) : 0
+        }
+        if !takeRoom(growths.reduce(0, +), for: id) {
+            checks = zip(checks, growths).map { $1 > 0 ? .invalidCommitOffsetSize : $0 }
+        }
         let accepted = zip(offsets, checks).filter { $0.1 == nil }.map { $0.0 }
         guard !accepted.isEmpty else { return completion(checks) }
         let records = accepted.map {

@@ -33,6 +33,10 @@ final class OffsetsPartition {
 
     /// Called when this broker has begun to coordinate the groups.
     var loaded: (OffsetsPartition) -> Void = { _ in }
+    /// Called when a group had no room to grow; once in ten minutes at most.
+    var lackedRoom: (OffsetsPartition, _ group: String) -> Void = { _, _ in }
+    /// What all groups hold together.
+    var room = GroupRoom()
 
     /// The partition's replica.
     private(set) weak var log: (any OffsetsLog)?
@@ -175,7 +179,7 @@ extension OffsetsPartition {
     private func unload(to next: Phase) {
         phase = next
         let dropped = groups
-        (groups, modern, modernWrites) = ([:], [:], [:])
+        (groups, modern, modernWrites, room) = ([:], [:], [:], GroupRoom())
         (wakeAt, modernWakeAt) = (.distantFuture, .distantFuture)
         for var group in dropped.values { perform(group.die(.notCoordinator), of: group.id) }
         precondition(waiting.isEmpty, "\(waiting.count) requests wait without a group")
@@ -208,6 +212,9 @@ extension OffsetsPartition {
             makeClassic(live)
         }
         if let error = unavailable(for: id) { return refuse(error) }
+        guard takeRoom(growth(of: id, by: request), for: id) else {
+            return refuse(.groupMaxSizeReached)
+        }
         if let live = modern[id] {
             // An empty one is still there if the log has refused to end it.
             guard live.group.kind == .share || !live.group.members.isEmpty else {
@@ -246,6 +253,9 @@ extension OffsetsPartition {
         guard groups[id] != nil else { return completion(SyncAnswer(error: .unknownMemberID)) }
         guard waiting.count < settings.parkedRequestsMax else {
             return completion(SyncAnswer(error: .coordinatorNotAvailable))
+        }
+        guard takeRoom(growth(of: id, by: request), for: id) else {
+            return completion(SyncAnswer(error: .groupMaxSizeReached))
         }
         let now = clock()
         let ticket = park(.sync(completion))

@@ -48,6 +48,8 @@ struct StoredGroups: Equatable, Sendable {
         var modern: StoredModernGroup?
         var offsets: [String: [Int32: CommittedOffset]] = [:]
         var offsetCount = 0
+        /// Roughly what `offsets` occupy in memory.
+        var offsetBytes = 0
         /// What open transactions will commit, by their producers.
         ///
         /// Only what is newer than the committed offset: the rest would change nothing.
@@ -138,9 +140,12 @@ struct StoredGroups: Equatable, Sendable {
             let old = groups[id, default: Group()].offsets[topic, default: [:]]
                 .updateValue(offset, forKey: partition)
             if old == nil { groups[id, default: Group()].offsetCount += 1 }
+            let growth = offset.byteCount - (old?.byteCount ?? 0)
+            if growth != 0 { groups[id]?.offsetBytes += growth }
             return
         }
-        if groups[id]?.offsets[topic]?.removeValue(forKey: partition) != nil {
+        if let old = groups[id]?.offsets[topic]?.removeValue(forKey: partition) {
+            groups[id]?.offsetBytes -= old.byteCount
             groups[id]?.offsetCount -= 1
             if groups[id]?.offsets[topic]?.isEmpty == true { groups[id]?.offsets[topic] = nil }
         }

@@ -55,6 +55,9 @@ extension OffsetsPartition {
         do throws(GroupRefusal) {
             let live = try group(id, kind, for: beat, context)
             guard live.group.kind == kind else { throw Self.otherKind(id, kind) }
+            guard takeRoom(growth(of: id, by: beat), for: id) else {
+                throw GroupRefusal(.groupMaxSizeReached, "The coordinator's groups hold too much.")
+            }
             try live.group.admit(beat, context)
             if modern.updateValue(live, forKey: id) == nil, groups[id] != nil {
                 dropClassic(id, .rebalanceInProgress)

@@ -1,0 +1,107 @@
+import Model
+import Testing
+
+@testable import BrokerServer
+
+/// What the groups of one partition of `__consumer_offsets` may hold together.
+@Suite struct GroupRoomTests {
+    private static let limit = 100_000
+    private let note = String(repeating: "n", count: 4_000)
+
+    private func start() -> OffsetsPartitionDriver {
+        var settings = ConsumerGroupSettings.quick
+        settings.partitionBytesMax = Self.limit
+        let driver = OffsetsPartitionDriver(settings)
+        driver.log.lead(term: 1)
+        return driver
+    }
+
+    /// Commits for new groups until not even the smallest one has room.
+    private func fill(_ driver: OffsetsPartitionDriver) {
+        for number in 0..<200 {
+            _ = driver.commit(1, in: "other-\(number)", metadata: number < 50 ? note : "")
+        }
+    }
+
+    private func join(
+        _ id: String,
+        bytes: Int,
+        as memberID: String = "",
+        _ driver: OffsetsPartitionDriver
+    ) -> JoinAnswer? {
+        var classic = ClassicGroupDriver()
+        let protocols = [("range", String(repeating: "x", count: bytes))]
+        let answer = Answer<JoinAnswer>()
+        driver.table.join(id, classic.request(memberID, protocols: protocols, version: 3)) {
+            answer.value = $0
+        }
+        return answer.value
+    }
+
+    @Test func `offsets are refused when the room is full, until groups are deleted`() {
+        let driver = start()
+        var warnings = 0
+        driver.table.lackedRoom = { _, _ in warnings += 1 }
+        fill(driver)
+        let notes = driver.table.store.groups.keys.reduce(0) {
+            $0 + (driver.table.store.offset($1, "t", 0)?.metadata.utf8.count ?? 0)
+        }
+        #expect((Self.limit * 3 / 4...Self.limit).contains(notes) && warnings == 1)
+        #expect(driver.commit(1, in: "new").value == [.invalidCommitOffsetSize])
+        driver.table.delete("other-0") { #expect($0 == nil) }
+        driver.wait(seconds: 1)
+        #expect(driver.commit(1, in: "new").value == [nil])
+    }
+
+    @Test func `a group goes on committing and rebalancing when the room is full`() {
+        let driver = start()
+        #expect(driver.commit(1, in: "old").value == [nil])
+        let member = driver.stableMember()
+        fill(driver)
+        #expect(driver.commit(2, in: "old", metadata: "a short note").value == [nil])
+        #expect(driver.commit(3, in: "old", metadata: note).value == [.invalidCommitOffsetSize])
+        func transaction(_ producer: Int64) -> OffsetsTransaction {
+            .init(transactionalID: "x", producerID: producer, producerEpoch: 0, adds: false)
+        }
+        for (producer, error) in [(7, nil), (7, nil), (8, KafkaError.invalidCommitOffsetSize)] {
+            let answer = driver.commit(4, in: "old", transaction: transaction(Int64(producer)))
+            #expect(answer.value == [error])
+        }
+        #expect(join("g", bytes: 50_000, as: member, driver)?.error == .groupMaxSizeReached)
+        #expect(join("g", bytes: 500, as: member, driver)?.generation == 2)
+        let large = [(member, [UInt8](repeating: 0, count: 50_000))]
+        let request = SyncRequest(memberID: member, generation: 2, assignments: large)
+        let synced = Answer<SyncAnswer>()
+        driver.table.sync("g", request) { synced.value = $0 }
+        #expect(synced.value?.error == .groupMaxSizeReached)
+        #expect(driver.sync(member, generation: 2).value?.assignment == Array("all".utf8))
+    }
+
+    @Test func `one group takes half of the room at most`() {
+        let driver = start()
+        let taken = (0..<50).count {
+            driver.commit(1, topic: "t\($0)", metadata: note).value == [nil]
+        }
+        #expect(taken == Self.limit / 2 / 4_064)
+        #expect(driver.commit(1, in: "other", metadata: note).value == [nil])
+    }
+
+    @Test func `members of classic groups need room, and give it back`() {
+        let driver = start()
+        let errors = (0..<20).map { join("g\($0)", bytes: 10_000, driver)?.error }
+        #expect(errors.prefix(8).allSatisfy { $0 == nil })
+        #expect(errors.dropFirst(8).allSatisfy { $0 == .groupMaxSizeReached })
+        driver.wait(seconds: 60)
+        #expect(join("late", bytes: 10_000, driver)?.generation == 1)
+    }
+
+    @Test(arguments: [ModernGroupKind.consumer, .share])
+    func `subscriptions need room`(kind: ModernGroupKind) {
+        let driver = ModernGroupDriver { $0.partitionBytesMax = Self.limit }
+        let topics = (0..<100).map { "\($0)" + String(repeating: "t", count: 180) }
+        let errors = ["a", "b", "c", "a"].map {
+            driver.error(ModernGroupDriver.joining($0, topics: topics), kind)
+        }
+        #expect(errors == [nil, nil, .groupMaxSizeReached, nil])
+    }
+}
