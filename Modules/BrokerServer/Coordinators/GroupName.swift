@@ -2,7 +2,8 @@
 ///
 /// Swift takes texts for equal that Unicode does, such as "é" as one code point and as two. Kafka
 /// compares bytes, and so does the choice of the coordinator. Of such texts only one is in
-/// Normalization Form C: since the others are refused, no two groups meet in any table.
+/// Normalization Form C: since the others are refused, no two groups meet in any table. The same
+/// holds for transactional ids.
 enum GroupName {
     /// What a client is told of a name that is not normal.
     static let refusal = "The name of a group must be in Unicode's Normalization Form C."
@@ -26,5 +27,15 @@ extension OffsetsPartition {
         return store.groups.index(forKey: name).map {
             store.groups.keys[$0].utf8.elementsEqual(name.utf8)
         } ?? false
+    }
+}
+
+extension TransactionsPartition {
+    /// Whether an id may be used here: these very bytes are stored, or it is new and normal.
+    func admits(_ id: String) -> Bool {
+        // Only the coordinator knows all that is stored; the client is told to look for it.
+        guard unavailable == nil else { return true }
+        guard let place = store.index(forKey: id) else { return GroupName.isNormal(id) }
+        return store.keys[place].utf8.elementsEqual(id.utf8)
     }
 }

@@ -217,6 +217,12 @@ enum TransactionHandlers {
                 in: broker.hostedTopic(topic, request.connection),
                 { broker, partition, answer in
                     guard let partition else { return answer(broker.absenceError(topic, number)) }
+                    // A client is no coordinator: with a later epoch than the partition knows, it
+                    // would shut the real one out for good.
+                    var marker = marker
+                    let known = partition.producers.standing(of: marker.producerID)?
+                        .coordinatorEpoch
+                    marker.coordinatorEpoch = min(marker.coordinatorEpoch, max(0, known ?? 0))
                     partition.endTransaction(marker, completion: answer)
                 },
                 then: { pending.settle(place, $0) }

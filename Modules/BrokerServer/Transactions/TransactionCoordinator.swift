@@ -108,7 +108,7 @@ final class TransactionCoordinator {
         }
         let number = PartitionID(coordinatorPartition(for: id, of: count))
         guard let partition = partitions[number] else { return .failure(.notCoordinator) }
-        return .success(partition)
+        return partition.admits(id) ? .success(partition) : .failure(.invalidRequest)
     }
 
     /// What is stored of an id, with the partitions that are still part of its transaction.

@@ -27,11 +27,12 @@ import Testing
 
     private func initialize(
         _ client: TestClient,
+        id: String = "payments",
         timeout: Int32 = 60_000,
         expected: (Int64, Int16) = (-1, -1)
     ) async throws -> InitProducerIdResponse {
         var request = InitProducerIdRequest()
-        request.transactionalId = "payments"
+        request.transactionalId = id
         request.transactionTimeoutMs = timeout
         (request.producerId, request.producerEpoch) = expected
         return try await client.call(.initProducerID, 5, request, InitProducerIdResponse.self)
@@ -118,6 +119,50 @@ import Testing
         #expect(try await describe(client).transactionState == "Empty")
         let late = try await end(client, producer.producerId, 0)
         #expect(late.errorCode == KafkaError.producerFenced.rawValue)
+        await client.close()
+        try await broker.stop()
+    }
+
+    @Test func `of ids that Unicode takes for equal only one is used`() async throws {
+        let (broker, client) = try await start()
+        await broker.waitForLeaders(of: TopicName.transactionState.text)
+        for (id, error) in [("\u{212A}", 42), ("K", 0), ("\u{E9}", 0), ("e\u{301}", 42)] {
+            #expect(try await Int(initialize(client, id: id).errorCode) == error)
+        }
+        #expect(try await describe(client, "\u{212A}").errorCode == 42)
+        await client.close()
+        try await broker.stop()
+    }
+
+    @Test func `an id that an older release has stored stays in use, and only in its form`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        #expect(!driver.table.admits("e\u{301}"))
+        _ = driver.initialize(of: "e\u{301}")
+        #expect(driver.table.admits("e\u{301}") && !driver.table.admits("\u{E9}"))
+    }
+
+    @Test func `a marker of a client does not shut the coordinator out`() async throws {
+        let (broker, client) = try await start()
+        let producer = try await initialize(client)
+        var topic = WriteTxnMarkersRequest.WritableTxnMarker.WritableTxnMarkerTopic()
+        (topic.name, topic.partitionIndexes) = ("t", [0])
+        var marker = WriteTxnMarkersRequest.WritableTxnMarker()
+        (marker.producerId, marker.coordinatorEpoch) = (producer.producerId, .max)
+        marker.topics = [topic]
+        var request = WriteTxnMarkersRequest()
+        request.markers = [marker]
+        let answer = try await client.call(
+            .writeTxnMarkers,
+            1,
+            request,
+            WriteTxnMarkersResponse.self
+        )
+        #expect(answer.markers.first?.topics.first?.partitions.map(\.errorCode) == [0])
+        #expect(try await add(client, producer) == [0, 0])
+        #expect(try await end(client, producer.producerId, 0).errorCode == 0)
+        // The next producer waits until both partitions have committed the end.
+        #expect(try await initialize(client).errorCode == 0)
         await client.close()
         try await broker.stop()
     }
