@@ -21,7 +21,9 @@ enum DescribeProducersHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try DescribeProducersRequest(reading: &reader, version: request.version)
+        var asked = try DescribeProducersRequest(reading: &reader, version: request.version)
+        asked.topics = asked.topicsOnce
+        let body = asked
         let version = request.version
         let count = body.topics.reduce(0) { $0 + $1.partitionIndexes.count }
         let pending = PendingAnswers<Finding>(count: count) { findings in
@@ -129,5 +131,12 @@ extension ProducerState {
                 transactionStart: producer.transactionStart?.rawValue ?? -1
             )
         }.sorted { $0.id < $1.id }
+    }
+}
+
+extension DescribeProducersRequest {
+    /// The topics that it names, with each partition once.
+    var topicsOnce: [TopicRequest] {
+        topics.withoutRepeated(\.partitionIndexes, name: \.name, number: \.self)
     }
 }

@@ -51,13 +51,16 @@ enum ListOffsetsHandler {
         let pending = PendingAnswers<Finding>(count: count) { answer(request, body, $0) }
         let readsCommitted = body.isolationLevel == 1
         var place = 0
+        var named = NamedPartitions()
         for topic in body.topics {
             let (name, hosted) = (topic.name, broker.hostedTopic(topic.name, request.connection))
             let isVisible = request.allows(.describe, .topic(name))
             for wanted in topic.partitions {
                 let settled = place
-                guard isVisible else {
-                    pending.settle(settled, .failed(.topicAuthorizationFailed))
+                // Kafka refuses a partition that is named twice, too.
+                guard isVisible, named.isNew(name, wanted.partitionIndex) else {
+                    let error: KafkaError = isVisible ? .invalidRequest : .topicAuthorizationFailed
+                    pending.settle(settled, .failed(error))
                     place += 1
                     continue
                 }

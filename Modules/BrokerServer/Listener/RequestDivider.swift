@@ -104,7 +104,10 @@ extension RequestDivider {
     }
 
     static let listOffsets = RequestDivider { (request: ListOffsetsRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
+        // The handler sees only the repetitions within one part.
+        let topics = request.topics
+            .withoutRepeated(\.partitions, name: \.name, number: \.partitionIndex)
+        return cut(topics, \.partitions, 1_000).map {
             var part = request
             part.topics = $0
             return part
@@ -138,7 +141,7 @@ extension RequestDivider {
 
     static let describeProducers = RequestDivider(isOneByOne: true) {
         (request: DescribeProducersRequest) in
-        cut(request.topics, \.partitionIndexes, DescribeProducersHandler.itemsMax).map {
+        cut(request.topicsOnce, \.partitionIndexes, DescribeProducersHandler.itemsMax).map {
             var part = request
             part.topics = $0
             return part

@@ -83,7 +83,10 @@ extension ShareOffsetHandlers {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try DescribeShareGroupOffsetsRequest(reading: &reader, version: request.version)
+        var body = try DescribeShareGroupOffsetsRequest(reading: &reader, version: request.version)
+        // A group that is asked for all of its offsets comes once.
+        var whole: Set<String> = []
+        body.groups.removeAll { $0.topics == nil && !whole.insert($0.groupId).inserted }
         let pending = PendingAnswers<Described>(count: body.groups.count) { groups in
             var response = DescribeShareGroupOffsetsResponse()
             response.groups = groups
