@@ -34,6 +34,13 @@ extension ClusterController {
         if let refusal = User.refusal(ofName: user.name) {
             throw RequestFailure(.unacceptableCredential, refusal)
         }
+        // The metadata take both names for one, but rights tell them apart.
+        if let other = metadata.user(user.name), Principal(other.name) != Principal(user.name) {
+            throw RequestFailure(
+                .unacceptableCredential,
+                "another user has a name that looks the same, with other Unicode characters"
+            )
+        }
         for credential in user.set {
             guard let inconsistency = credential.inconsistency else { continue }
             throw RequestFailure(.unacceptableCredential, inconsistency)

@@ -52,4 +52,19 @@ import Testing
         #expect(world.log.store.metadata.users.isEmpty)
         #expect(world.log.store.metadata.loginSecret == metadata.loginSecret)
     }
+
+    @Test func `a name that Unicode takes for equal does not change another user`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        let first = [credential(.scramSHA256)]
+        let results = try await alter(
+            world,
+            UserAlteration(name: "Karl", set: first),
+            UserAlteration(name: "\u{212A}arl", set: [credential(.scramSHA256, iterations: 8_192)]),
+            UserAlteration(name: "\u{212A}arl", removed: [.scramSHA256])
+        )
+        #expect(results == [0, 93, 93])
+        #expect(world.log.store.metadata.user("Karl")?.credentials == first)
+    }
 }
