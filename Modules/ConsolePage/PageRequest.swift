@@ -135,6 +135,9 @@ struct PageRequest: Sendable {
 
     /// The body, which has to be JSON.
     func json<Value: Decodable>() throws(PageFailure) -> Value {
+        guard JSONNames.areShort(in: body) else {
+            throw PageFailure(400, "a name in the body has more than \(JSONNames.bytesMax) bytes")
+        }
         do {
             try body.withUnsafeBytes { try JSONNesting.validate($0) }
             return try JSONDecoder().decode(Value.self, from: Data(body))

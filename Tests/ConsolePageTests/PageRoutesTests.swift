@@ -18,14 +18,16 @@ import Testing
         method: String = "GET",
         from address: String = "127.0.0.1",
         _ headers: [String: String] = [:],
+        body: String = "",
         at routes: PageRoutes? = nil
     ) async throws -> ConsoleResponse {
-        let request = ConsoleRequest(
+        var request = ConsoleRequest(
             method: method,
             target: target,
             headers: ["host": "localhost:9644"].merging(headers) { $1 },
             peer: try SocketAddress(ipAddress: address, port: 50_000)
         )
+        request.body = Array(body.utf8)
         let routes = routes ?? PageRoutes(options)
         return await withCheckedContinuation { done in
             routes.answer(request) { done.resume(returning: $0) }
@@ -94,6 +96,21 @@ import Testing
             let answer = try await ask("/api/v1/messages", method: "POST", headers, at: routes)
             #expect(answer.status == status)
         }
+    }
+
+    @Test mutating func `a login with a long name in its JSON is not decoded`() async throws {
+        options.listener?.mechanisms = [.scramSHA512]
+        let routes = PageRoutes(options)
+        let headers = ["authorization": "Bearer \(routes.token)"]
+        let body = "{\"a" + String(repeating: "\u{301}\u{316}", count: 100) + "\":1}"
+        let answer = try await ask(
+            "/api/v1/session",
+            method: "POST",
+            headers,
+            body: body,
+            at: routes
+        )
+        #expect(answer.status == 400 && String(buffer: answer.body).contains("more than 256 bytes"))
     }
 
     @Test mutating func `where clients log in, the page's token opens nothing`() async throws {

@@ -41,6 +41,20 @@ import Testing
         }
     }
 
+    @Test func `a header with a long name is not decoded`() throws {
+        // {"a, then 60 times two combining marks with a space between, then ":1}
+        let header = "eyJh" + String(repeating: "zIEgzJYg", count: 60) + "IjoxfQ"
+        #expect(throws: TokenError.malformed("its header has a name of more than 256 bytes")) {
+            try rules().judge(header + ".e30.AA", at: 1_000)
+        }
+    }
+
+    @Test func `only the names in JSON have to be short`() {
+        let long = String(repeating: #"\":"#, count: 100)
+        #expect(JSONNames.areShort(in: Array(#"{"a":"\#(long)","b\\":["\#(long)"],"c":1}"#.utf8)))
+        #expect(!JSONNames.areShort(in: Array(#"{"a\\":{"\#(long)" :1}}"#.utf8)))
+    }
+
     @Test func `a token that was changed anywhere is refused`() throws {
         let rules = try rules()
         let token = Array(Tokens.good.utf8)

@@ -102,6 +102,10 @@ public struct TokenRules: Equatable, Sendable {
         guard let bytes = Base64.url.decode(part) else {
             throw .malformed("its \(name) is no Base64")
         }
+        // Anybody can send a header; claims are read only once the signature is right.
+        guard type != Header.self || JSONNames.areShort(in: bytes) else {
+            throw .malformed("its \(name) has a name of more than \(JSONNames.bytesMax) bytes")
+        }
         do {
             try bytes.withUnsafeBytes { try JSONNesting.validate($0) }
             return try JSONDecoder().decode(type, from: Data(bytes))
