@@ -145,10 +145,12 @@ public struct StandardErrorSink: LogSink {
 
     /// Text from outside must not start a new line or send control codes to a terminal.
     private static func printable(_ text: String) -> String {
-        guard text.utf8.contains(where: { $0 < 0x20 || $0 == 0x7f }) else { return text }
+        guard text.utf8.contains(where: { $0 < 0x20 || $0 >= 0x7f }) else { return text }
         var clean = ""
         for scalar in text.unicodeScalars {
-            clean.unicodeScalars.append(scalar.value < 0x20 || scalar.value == 0x7f ? " " : scalar)
+            let properties = scalar.properties
+            let isCode = properties.generalCategory == .control || properties.isBidiControl
+            clean.unicodeScalars.append(isCode ? " " : scalar)
         }
         return clean
     }

@@ -6,6 +6,27 @@ extension ClusterTests {
     /// What an operator does with consumer groups on a normal day.
     @Suite("The verbs of martlet group")
     struct GroupVerbTests {
+        @Test func `the name of a group does not steer the terminal`() async throws {
+            try await TestCluster.run("group-names") { cluster in
+                try await cluster.create("orders", partitions: 1)
+                let name = "a\u{1b}[2J\nb"
+                var shown = ""
+                for arguments in [
+                    ["reset", name, "orders", "--to", "earliest", "--yes"], ["list"],
+                    ["describe", name],
+                ] {
+                    let result = try await runCommand(
+                        Places.product("martlet-group"),
+                        arguments + ["--bootstrap", cluster.bootstrap],
+                        in: cluster.directory
+                    )
+                    #expect(result.isSuccess, "\(result.report)")
+                    shown += result.output
+                }
+                #expect(shown.contains("\na\\u{1B}[2J\\nb\n") && !shown.utf8.contains(0x1b))
+            }
+        }
+
         @Test func `groups show their lag, and are reset and deleted`() async throws {
             try await TestCluster.run("group-verbs") { cluster in
                 func run(_ arguments: String...) async throws -> CommandResult {

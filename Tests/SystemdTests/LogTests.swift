@@ -66,6 +66,16 @@ private final class Recorder: LogSink {
         )
     }
 
+    @Test func `control codes beyond ASCII do not reach stderr`() {
+        let entry = LogEntry(
+            level: .warning,
+            message: "ä\u{9b}2J\u{202e}b",
+            metadata: [:],
+            label: "l"
+        )
+        #expect(StandardErrorSink(descriptor: 2).line(entry) == "<4>ä 2J b\n")
+    }
+
     @Test func `a line on stderr has its priority, its exact text and the reader's fields`() {
         let entry = LogEntry(
             level: .warning,

@@ -4,8 +4,10 @@ import Glibc
 
 /// The terminal, as far as the tools care.
 public enum Terminal {
-    /// Writes a line to stderr.
-    public static func say(_ line: String) { write(line + "\n", to: STDERR_FILENO) }
+    /// Writes a line to stderr, with escapes for what would steer a terminal.
+    public static func say(_ line: String) {
+        write(printable(lines: line) + "\n", to: STDERR_FILENO)
+    }
 
     /// Writes text to stdout at once, past any buffer.
     public static func put(_ text: String) { write(text, to: STDOUT_FILENO) }
@@ -48,7 +50,7 @@ public enum Terminal {
     public static func confirm(_ question: String) -> Bool {
         // The text that the question is about may still be in stdout's buffer.
         fflush(nil)
-        write("\(question) [y/N] ", to: STDERR_FILENO)
+        write("\(printable(lines: question)) [y/N] ", to: STDERR_FILENO)
         guard let answer = readLine()?.lowercased() else {
             say("\nNobody is there to answer; --yes does it without asking.")
             return false
@@ -102,8 +104,8 @@ public struct TextTable {
         self.rightAligned = rightAligned
     }
 
-    /// Adds a line.
-    public mutating func add(_ row: [String]) { rows.append(row) }
+    /// Adds a line; what would steer a terminal is escaped.
+    public mutating func add(_ row: [String]) { rows.append(row.map { printable($0) }) }
 
     /// All lines, without blanks at their ends.
     public var text: String {

@@ -125,7 +125,7 @@ struct Remove: ToolCommand {
                     advice: "`martlet acl list \(user.name)` shows which there are."
                 )
             }
-            for rule in removed { print("removed: \(rule.sentence)") }
+            for rule in removed { print("removed: \(printable(rule.sentence))") }
         }
     }
 }
@@ -223,8 +223,8 @@ struct Explain: ToolCommand {
         let asked = "\(operation.value.word) \(resource.text)"
         switch decision {
         case .rule(let rule) where rule.permission == .allow:
-            return print("yes: \(rule.sentence)")
-        case .rule(let rule): print("no: \(rule.sentence)")
+            return print("yes: \(printable(rule.sentence))")
+        case .rule(let rule): print("no: \(printable(rule.sentence))")
         case .noRule, .superUser: print("no: no rule lets \(user.name) \(asked)")
         }
         throw ExitCode(ToolStatus.refused.rawValue)

@@ -111,7 +111,7 @@ struct RightsOptions: ParsableArguments {
                     Terminal.say("martlet acl: not done: \(rule.sentence)")
                     failure = failure ?? error
                 } else {
-                    print(rule.sentence)
+                    print(printable(rule.sentence))
                 }
             }
             if let failure { throw failure }

@@ -106,12 +106,12 @@ struct Audit: ToolCommand {
 
     private func tell(_ lines: [AuditTrail.Line], isCompared: Bool) {
         for line in lines {
-            print("\(JournalClock.full(line.time))  \(line.host ?? "-")  \(line.text)")
+            print(printable("\(JournalClock.full(line.time))  \(line.host ?? "-")  \(line.text)"))
             switch line.flaw {
             case nil: break
             case .missing: print("    MISSING: the controllers know this, and no journal has it")
             case .altered:
-                print("    ALTERED: the journal says: \(line.journalText ?? "")")
+                print("    ALTERED: the journal says: \(printable(line.journalText ?? ""))")
             case .unknown: print("    UNKNOWN: only the journal has this, the controllers do not")
             }
         }

@@ -62,9 +62,9 @@ struct Doctor: ToolCommand {
     private func show(_ report: ClusterReport, _ findings: [Finding]) {
         print(report.verdict)
         for finding in findings {
-            print("\n\(finding.what)")
+            print("\n\(printable(finding.what))")
             if let since = finding.since { print("  since  \(since)") }
-            print("  do     \(finding.advice)")
+            print("  do     \(printable(finding.advice))")
         }
         if findings.contains(where: { $0.problem != nil && $0.since == nil }), host.isEmpty {
             print("\nSince when: other machines' journals may tell (--host).")

@@ -46,13 +46,6 @@ struct Letter: Sendable {
     }
 }
 
-/// A text that producers have chosen, without what would steer a terminal.
-func printable(_ text: String) -> String {
-    text.unicodeScalars.map {
-        $0.properties.generalCategory == .control ? $0.escaped(asASCII: true) : String($0)
-    }.joined()
-}
-
 /// What `--json` prints of a dead letter; its content only where it is shown.
 struct LetterJSON: Encodable {
     /// Bytes: as a text if they are UTF-8, else in Base64.

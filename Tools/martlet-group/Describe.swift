@@ -89,10 +89,10 @@ struct Describe: ToolCommand {
 
     private static func show(_ report: GroupReport) {
         let group = report.group
-        print("group        \(group.name)")
+        print("group        \(printable(group.name))")
         print("kind         \(group.kind)")
         print("state        \(group.state)")
-        if !group.protocolName.isEmpty { print("assignor     \(group.protocolName)") }
+        if !group.protocolName.isEmpty { print("assignor     \(printable(group.protocolName))") }
         if let epoch = group.epoch { print("epoch        \(epoch)") }
         print("coordinator  \(group.coordinator)")
         let lag = report.lag.map { Words.grouped(Int(clamping: $0)) }

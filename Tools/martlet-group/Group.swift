@@ -53,7 +53,7 @@ struct List: ToolCommand {
         let groups = known.filter { wanted.isEmpty || wanted.contains($0.state.lowercased()) }
             .filter { kind.isEmpty || kind.contains($0.kind) }
         if output.isJSON(cluster) { return try Terminal.put(json: groups.map(GroupInList.init)) }
-        for group in groups { print(group.name) }
+        for group in groups { print(printable(group.name)) }
     }
 }
 
@@ -92,13 +92,13 @@ struct Delete: ToolCommand {
                 do throws(KafkaClientError) {
                     if topic.isEmpty {
                         try await client.delete(group: name)
-                        print("deleted group '\(name)'")
+                        print("deleted group '\(printable(name))'")
                     } else {
                         failures += try await deleteOffsets(of: name, client)
                     }
                 } catch {
                     if case .refused(.groupIDNotFound, _) = error, ifExists {
-                        print("group '\(name)' does not exist")
+                        print("group '\(printable(name))' does not exist")
                     } else {
                         failures.append((name, error))
                     }
@@ -126,12 +126,14 @@ struct Delete: ToolCommand {
             }
         }
         guard !committed.isEmpty else {
-            print("group '\(name)' has committed nothing there")
+            print("group '\(printable(name))' has committed nothing there")
             return []
         }
         let refused = try await client.deleteOffsets(of: Array(committed), inGroup: name)
         let count = Words.count(committed.count - refused.count, "offset")
-        if refused.count < committed.count { print("deleted \(count) of group '\(name)'") }
+        if refused.count < committed.count {
+            print("deleted \(count) of group '\(printable(name))'")
+        }
         for topic in Set(refused.keys.map(\.topic)).sorted() {
             Terminal.say("martlet group: the offsets of topic '\(topic)' stay")
         }
@@ -148,7 +150,7 @@ struct Delete: ToolCommand {
         let topics = Set(topic.map(\.topic)).sorted()
         let refused = try await client.deleteShareOffsets(of: topics, inGroup: name)
         for topic in topics where refused[topic] == nil {
-            print("deleted the offsets of group '\(name)' in topic '\(topic)'")
+            print("deleted the offsets of group '\(printable(name))' in topic '\(topic)'")
         }
         return topics.compactMap { refused[$0] }.map { (name, $0) }
     }

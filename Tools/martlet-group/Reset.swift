@@ -122,7 +122,7 @@ struct Reset: ToolCommand {
                 throw ToolFailure(.refused, "nothing was changed")
             }
             try await commit(changes, kind, client)
-            print("set \(count) of group '\(name)'")
+            print("set \(count) of group '\(printable(name))'")
         }
     }
 

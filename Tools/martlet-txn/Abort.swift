@@ -69,7 +69,7 @@ struct Abort: ToolCommand {
         }
         try confirm("Abort the transaction of '\(id)' and shut its producer out?")
         try await client.abort(transaction: transaction)
-        print("aborted the transaction of '\(id)'")
+        print("aborted the transaction of '\(printable(id))'")
     }
 
     private func abort(in partition: PartitionName, _ client: ClusterClient) async throws {

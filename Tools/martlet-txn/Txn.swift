@@ -121,7 +121,7 @@ struct Describe: ToolCommand {
         if output.isJSON(cluster) {
             return try Terminal.put(json: TransactionJSON(transaction, now: now))
         }
-        print("transactional id  \(transaction.id)")
+        print("transactional id  \(printable(transaction.id))")
         print("state             \(transaction.state)")
         print("producer          \(transaction.producerID), epoch \(transaction.producerEpoch)")
         print("coordinator       \(transaction.coordinator)")

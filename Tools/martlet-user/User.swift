@@ -181,7 +181,7 @@ struct List: ToolCommand {
             return try Terminal.put(json: users.map(UserJSON.init))
         }
         guard long else {
-            for user in users { print(user.name) }
+            for user in users { print(printable(user.name)) }
             return
         }
         var table = TextTable(["user", "mechanisms", "iterations"])

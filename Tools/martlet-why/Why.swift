@@ -133,7 +133,7 @@ struct Why: ToolCommand {
         print("  why: \(move.cause)")
         for entry in move.evidence {
             let time = JournalClock.time(entry.time)
-            print("  \(time) \(entry.host) \(entry.identifier): \(entry.message)")
+            print("  \(time) \(entry.host) \(entry.identifier): \(printable(entry.message))")
         }
     }
 }
