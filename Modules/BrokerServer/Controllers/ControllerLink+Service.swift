@@ -23,6 +23,7 @@ extension ControllerLink {
 
     private func heartbeats(of broker: BrokerReference) async {
         var wantsGroups = true
+        var epoch = await configuration.orders?.newest
         try? await broker.run { $0.shard.awaitClock() }
         while !Task.isCancelled {
             let start = ContinuousClock.now
@@ -31,6 +32,12 @@ extension ControllerLink {
                 wantsGroups = try await beat(of: broker, withGroups: wantsGroups)
                 // The leader has asked for the list of groups: send it at once.
                 if wantsGroups { wantsGroups = try await beat(of: broker, withGroups: true) }
+                // A controller can restart between two heartbeats. Then no call fails, and only the
+                // epoch of its orders shows that it has forgotten who leads.
+                if let newest = await configuration.orders?.newest, newest != epoch {
+                    try await broker.all { $0.shard.reportLeaders() }
+                    epoch = newest
+                }
                 try await Task.sleep(until: start + configuration.heartbeatInterval)
             } catch {
                 wantsGroups = true

@@ -1,0 +1,98 @@
+import Disk
+import InterBroker
+import InterBrokerProtocol
+import LogCapture
+import Model
+import Synchronization
+import Testing
+
+@testable import BrokerServer
+
+/// The only controller can restart between two heartbeats, so that no call of a broker fails.
+@Suite struct RestartedControllerTests {
+    /// A leader that answers everything, and remembers for which groups it has heard a leader.
+    private final class Leader: InterBrokerCommunicator {
+        let groups = Mutex<Set<RaftGroupID>>([])
+
+        func send<Request: InterBrokerRequest>(
+            _ request: Request,
+            to target: InterBrokerTarget
+        ) async throws(InterBrokerError) -> Request.Response {
+            let answer: Any
+            switch request {
+            case let report as ReportLeadersRequest:
+                groups.withLock { $0.formUnion(report.leaders.map(\.group)) }
+                answer = ReportLeadersResponse()
+            case is ControllerDiscoverRequest:
+                answer = ControllerDiscoverResponse(
+                    leaderID: 1,
+                    leaderAddress: target.address,
+                    epoch: 1,
+                    members: [:]
+                )
+            case is RegisterBrokerRequest:
+                answer = RegisterBrokerResponse(
+                    clusterID: TestController.cluster,
+                    epoch: 1,
+                    metadataVersion: 0
+                )
+            default: answer = BrokerHeartbeatResponse(wantGroups: false, metadataVersion: 0)
+            }
+            guard let response = answer as? Request.Response else { throw .missingAddress }
+            return response
+        }
+
+        func send<Request: InterBrokerRequest>(
+            batch requests: [Request],
+            to target: InterBrokerTarget
+        ) async -> [Result<Request.Response, InterBrokerError>] { [] }
+    }
+
+    @Test func `a controller in a new epoch hears all leaders again`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("orders", partitions: 2)
+        // Only the report after the registration is to come.
+        try await broker.reference.all { _ = $0.reports.take() }
+        let files = MemoryFiles()
+        try files.makeDirectory("/state")
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.open(
+            directory: "/state",
+            broker: 1,
+            files: files,
+            executor: executor
+        )
+        var random = SystemRandomNumberGenerator()
+        let gate = OrderGate(key: OrderKey(using: &random), newest: 1, store: state)
+        var configuration = ControllerLink.Configuration(
+            broker: 1,
+            controllers: [InterBrokerTarget(id: 1, address: "c1:9190")],
+            registration: RegisterBrokerRequest(
+                clientHost: "b1",
+                clientPort: 9092,
+                peerAddress: "b1:9192",
+                directoryID: DirectoryID(UniqueID(high: 1, low: 1)),
+                session: SessionID(UniqueID(high: 2, low: 2))
+            )
+        )
+        configuration.heartbeatInterval = .milliseconds(5)
+        configuration.orders = gate
+        let leader = Leader()
+        let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
+            leader
+        }
+        let work = Task { await link.run(for: broker.reference) }
+        defer { work.cancel() }
+        try await eventually("the leaders are reported") {
+            leader.groups.withLock { $0.count } == 2
+        }
+        // The controller has forgotten them, and its first push shows its new epoch.
+        leader.groups.withLock { $0 = [] }
+        try await gate.admit(2, showing: gate.key)
+        try await eventually("they are reported again") { leader.groups.withLock { $0.count } == 2 }
+        work.cancel()
+        await work.value
+        try await broker.stop()
+        executor.stop()
+    }
+}
