@@ -116,7 +116,8 @@ inter_broker_connect_timeout_ms: 10000
 # unit: milliseconds | default: 30000 | 10 to 600000
 inter_broker_deadline_ms: 30000
 
-# A broker that is silent this long is offline.
+# A broker that is silent this long is offline. Brokers send a heartbeat each second, so less than
+# 1500 counts as 1500.
 # unit: milliseconds | default: 3000 | 500 to 600000
 broker_silence_ms: 3000
 

@@ -34,6 +34,9 @@ struct BrokerTracker {
     /// upgrade; 5 s.
     private static let firstRecordInterval = Duration.seconds(5)
 
+    /// Brokers are silent for a second between two heartbeats, so less than this is never enough.
+    private static let silenceMin = Duration.milliseconds(1_500)
+
     private var entries: [BrokerID: Entry] = [:]
     private let silence: Duration
     /// When this controller began to lead.
@@ -43,7 +46,7 @@ struct BrokerTracker {
 
     /// Counts the silence of all brokers from now on.
     init(silence: Duration, now: Duration) {
-        self.silence = silence
+        self.silence = max(silence, Self.silenceMin)
         self.start = now
     }
 

@@ -120,7 +120,9 @@ extension ClusterController {
                 await controller.changed(run.broker)
             }
         }
-        let room = Self.copyMovesMax - metadata.reassignmentCount
+        // Brokers that are removed stay in the list for ever, and a plan takes a while.
+        guard metadata.brokers.contains(where: { metadata.isLeaving($0.id) }) else { return }
+        let room = Self.copyMovesMax - metadata.advancingReassignmentCount
         guard room > 0, !leaderState.isEmptyingBrokers else { return }
         var balancer = metadata.balancer(replicasMax: configuration.partitionsPerBrokerMax)
         let moves = balancer.evacuate(atMost: room).moves

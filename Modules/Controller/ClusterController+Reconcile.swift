@@ -20,6 +20,7 @@ extension ClusterController {
             acceptedCopies: leaderState.acceptedCopies,
             awaited: leaderState.awaited.ids
         ) { leaderState.tracker.report(of: $0) }
+        self.leaderState?.orders.forgetFailures(besides: plan)
         logMissing(plan.missing)
         record(plan.running.filter { leaderState.orders.mayBegin($0, at: now) })
         replace(plan.lost.filter { leaderState.orders.mayBegin($0, at: now) })

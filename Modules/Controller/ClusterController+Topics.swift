@@ -55,7 +55,8 @@ extension ClusterController {
         if let given = valid.assignments {
             assignments = given
         } else {
-            assignments = try place(Int(topic.partitions), replicas: replicas, metadata)
+            let count = Int(topic.partitions)
+            assignments = try place(count, of: valid.name, replicas: replicas, metadata)
         }
         try Self.requireMajorities(assignments, metadata)
         // The topic with the groups' offsets is needed even on full brokers.
@@ -81,15 +82,14 @@ extension ClusterController {
 
     private func place(
         _ partitions: Int,
+        of topic: TopicName,
         replicas: Int,
         _ metadata: ClusterMetadata
     ) throws(RequestFailure) -> [[BrokerID]] {
+        var assigner = PartitionAssigner(metadata)
+        if !topic.isInternal { assigner.replicasMax = configuration.partitionsPerBrokerMax }
         do throws(AssignmentError) {
-            return try PartitionAssigner.assign(
-                partitions: partitions,
-                replicationFactor: replicas,
-                over: metadata.loads()
-            )
+            return try assigner.assign(partitions: partitions, replicationFactor: replicas)
         } catch {
             throw RequestFailure(.invalidReplicationFactor, error.description)
         }
@@ -272,7 +272,8 @@ extension ClusterController {
                 )
             }
         } else {
-            assignments = try place(added, replicas: topic.replicationFactor, metadata)
+            let replicas = topic.replicationFactor
+            assignments = try place(added, of: topic.name, replicas: replicas, metadata)
         }
         try Self.requireMajorities(assignments, metadata)
         try checkCapacity(for: assignments, in: metadata)

@@ -275,6 +275,7 @@ public actor ClusterController {
             } else {
                 LogLines.brokerOffline(id, logger)
             }
+            leaderState?.needsPlan = true
         case .brokerReleased(let id):
             if let broker = metadata.broker(id) { LogLines.brokerReleased(broker, logger) }
         case .brokerKept(let id):
@@ -290,7 +291,7 @@ public actor ClusterController {
             }
             leaderState?.needsPlan = true
         case .tombstoneRemoved(let group): LogLines.deletionConfirmed(group, logger)
-        case .topicCreated, .partitionsCreated: leaderState?.needsPlan = true
+        case .topicCreated, .partitionsCreated, .topicConfigured: leaderState?.needsPlan = true
         case .featureLevelRaised(let level): LogLines.featureLevelRaised(level, logger)
         case .controllerPlaced(let replica): LogLines.controllerPlaced(replica, logger)
         case .controllerVotes(let replica): LogLines.controllerVotes(replica, logger)

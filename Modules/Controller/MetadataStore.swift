@@ -38,6 +38,8 @@ public final class MetadataStore: Sendable {
     public static let recentBytesMax = 8 << 20
     /// The most bytes of JSON in a page of a snapshot; 4 MiB.
     public static let pageBytesMax = 4 << 20
+    /// Of how many versions the pages are kept, for readers that have begun with them; 3.
+    private static let pagedVersionsMax = 3
 
     private struct State {
         var metadata = ClusterMetadata()
@@ -50,7 +52,8 @@ public final class MetadataStore: Sendable {
         var node: NodeID?
         var members = ConfState()
         var configured: [InterBrokerTarget] = []
-        var pages: (version: MetadataVersion, texts: [String])?
+        /// The oldest version first.
+        var pages: [(version: MetadataVersion, texts: [String])] = []
 
         /// Drops the oldest quarter of the commands when there are too many.
         mutating func trim() {
@@ -65,6 +68,8 @@ public final class MetadataStore: Sendable {
     }
 
     private let state: Mutex<State>
+    /// Held while pages are made, so that readers who come together make them only once.
+    private let paging = Mutex(())
     /// The room for the history of changes.
     let historyBytesMax: Int
 
@@ -187,7 +192,11 @@ public final class MetadataStore: Sendable {
         from origin: CommandOrigin = CommandOrigin()
     ) -> (effects: [Effect], change: ChangeRecord?) {
         state.withLock { state in
-            state.pages = nil
+            // A reader of several pages needs the rest of them, as long as the commands after them
+            // are kept.
+            state.pages.removeAll { [from = state.recentFrom] in
+                $0.texts.count == 1 || $0.version < from
+            }
             state.recent.append(VersionedCommand(version: version, command: text))
             state.recentBytes += text.utf8.count
             state.trim()
@@ -226,7 +235,7 @@ public final class MetadataStore: Sendable {
             state.recent = []
             state.recentBytes = 0
             state.recentFrom = metadata.version
-            state.pages = nil
+            state.pages = []
         }
     }
 
@@ -253,13 +262,27 @@ public final class MetadataStore: Sendable {
     }
 
     /// The JSON text of the metadata, cut into pages, and its version.
-    public func pages() -> (version: MetadataVersion, texts: [String]) {
-        state.withLock { state in
-            if let pages = state.pages { return pages }
-            let texts = Self.cut(state.metadata.json)
-            state.pages = (state.metadata.version, texts)
-            return (state.metadata.version, texts)
+    ///
+    /// - Parameter begun: the version that the reader has begun with. It gets these pages if they
+    ///   are still kept, and else the present ones.
+    public func pages(
+        of begun: MetadataVersion? = nil
+    ) -> (version: MetadataVersion, texts: [String]) {
+        if let begun, let pages = keptPages(of: begun) { return pages }
+        return paging.withLock { _ in
+            let metadata = metadata
+            if let pages = keptPages(of: metadata.version) { return pages }
+            // This takes long in a large cluster, and the event loop must not wait for it.
+            let pages = (version: metadata.version, texts: Self.cut(metadata.json))
+            state.withLock { $0.pages = $0.pages.suffix(Self.pagedVersionsMax - 1) + [pages] }
+            return pages
         }
+    }
+
+    private func keptPages(
+        of version: MetadataVersion
+    ) -> (version: MetadataVersion, texts: [String])? {
+        state.withLock { $0.pages.first { $0.version == version } }
     }
 
     /// Cuts UTF-8 text between characters.

@@ -46,8 +46,18 @@ struct PendingOrders {
         failures = failures.filter { $0.key.node.broker != broker }
     }
 
+    /// Forgets the failures of orders that a plan does not want any more.
+    mutating func forgetFailures(besides plan: ReconcilePlan) {
+        guard !failures.isEmpty else { return }
+        let orders = plan.starts.map(\.replica) + (plan.purges + plan.unknown).map(\.replica)
+        let wanted = Set(orders + plan.running + plan.lost)
+        failures = failures.filter { wanted.contains($0.key) }
+    }
+
     /// Whether an order that failed may be sent again now.
-    func hasRetryDue(at now: Duration) -> Bool { failures.contains { $0.value.retryAt <= now } }
+    func hasRetryDue(at now: Duration) -> Bool {
+        failures.contains { $0.value.retryAt <= now && !underWay.contains($0.key) }
+    }
 
     /// How many orders are in progress or wait to be sent again.
     var openCount: Int { underWay.count + failures.keys.count { !underWay.contains($0) } }

@@ -16,6 +16,8 @@ struct PushTable {
         /// The revision of the leader table that the broker has received.
         var revision: UInt64 = 0
         var isInFlight = false
+        /// Whether the push in progress was made for an earlier session, which had received more.
+        var isOutdated = false
         var retryAt: Duration = .zero
         /// Whether the broker has received a push from this leader, which shows it the new epoch.
         var knowsEpoch = false
@@ -37,7 +39,7 @@ struct PushTable {
     /// Forgets what an earlier session of a broker has received.
     mutating func restarted(_ broker: BrokerID) {
         let isInFlight = entries[broker]?.isInFlight ?? false
-        entries[broker] = Entry(isInFlight: isInFlight)
+        entries[broker] = Entry(isInFlight: isInFlight, isOutdated: isInFlight)
     }
 
     /// Notes which version a broker reports.
@@ -72,6 +74,7 @@ struct PushTable {
         let isBehind = entry.version.map { $0 < version } ?? true
         guard isBehind || entry.revision < revision || !entry.knowsEpoch else { return nil }
         entry.isInFlight = true
+        entry.isOutdated = false
         entries[broker] = entry
         var request = MetadataChangedRequest(version: version, fromVersion: version)
         if let known = entry.version, let commands = store.commands(since: known) {
@@ -96,7 +99,7 @@ struct PushTable {
         var entry = entries[broker] ?? Entry()
         entry.isInFlight = false
         entry.version = version
-        entry.revision = max(entry.revision, push.revision)
+        if !entry.isOutdated { entry.revision = max(entry.revision, push.revision) }
         entry.knowsEpoch = true
         // A broker that is still behind fetches what it lacks by itself. More pushes would not
         // help.

@@ -133,6 +133,7 @@ struct ReconcilePlan: Equatable {
     /// Whether the data of a deleted partition may lie in a directory that its broker misses.
     ///
     /// The broker would confirm the deletion, and have the data again when the directory is back.
+    /// A broker that is decommissioned does not wait for that: it could never be removed.
     private func mayReturn(
         _ node: NodeID,
         _ group: RaftGroupID,
@@ -140,7 +141,7 @@ struct ReconcilePlan: Equatable {
         _ reports: [BrokerID: HostedReport]
     ) -> Bool {
         guard metadata.broker(node.broker)?.missingDirectories != nil,
-            metadata.partition(group) == nil
+            metadata.partition(group) == nil, !metadata.isLeaving(node.broker)
         else { return false }
         let reference = ReplicaReference(group: group, node: node)
         return reports[node.broker]?.hosted.holds(reference) != true

@@ -34,7 +34,7 @@ extension ClusterMetadata {
     /// - Parameter replicasMax: how many replicas a broker may hold afterwards.
     public func missingCopies(atMost limit: Int, replicasMax: Int = .max) -> MissingCopies {
         var missing = MissingCopies()
-        let room = limit - reassignmentCount
+        let room = limit - advancingReassignmentCount
         let staying = onlineBrokers.count { !isLeaving($0.id) }
         guard room > 0, staying >= Self.automaticReplicasMax else { return missing }
         let growing = topics.filter { topic in

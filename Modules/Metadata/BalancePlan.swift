@@ -71,7 +71,8 @@ extension ReplicaBalancer {
     /// Where the replicas of a partition go that leave these brokers: all of them or none.
     private func steps(of partition: Int, from leaving: [Int]) throws(MoveObstacle) -> [Step] {
         var held = places[partition].sites
-        guard held.count(where: { sites[$0].broker.isOnline }) * 2 > held.count else {
+        let online = held.count { sites[$0].broker.isOnline }
+        guard places[partition].partition.hasQuorum ?? (online * 2 > held.count) else {
             throw .noQuorum
         }
         let staying = sites.count { !$0.broker.isLeaving }
@@ -238,13 +239,17 @@ extension ClusterMetadata {
                 isLeaving: isLeaving($0.id) || $0.id == leaving
             )
         }
+        let gone = brokers.filter { $0.isLeaving && !$0.isOnline }.map(\.id)
         let partitions = topics.flatMap { topic in
             topic.partitions.map { info in
-                ReplicaBalancer.Partition(
+                // A move to a broker that will not come back needs another target.
+                let isStranded = info.adding.contains { gone.contains($0.broker) }
+                return ReplicaBalancer.Partition(
                     group: info.group,
                     topic: topic.topicID,
                     brokers: info.desired.map(\.broker),
-                    isMoving: info.reassignment != nil
+                    isMoving: info.reassignment != nil && !isStranded,
+                    hasQuorum: isStranded ? info.canHaveLeader { isAt($0) } : nil
                 )
             }
         }

@@ -238,7 +238,7 @@ extension ClusterMetadata {
     public var health: ClusterHealth {
         var health = ClusterHealth()
         for topic in topics {
-            let copiesMin = topic.configs.minInsyncReplicas
+            let copiesMin = configs(of: topic).minInsyncReplicas
             for info in topic.partitions {
                 let wanted = info.reassignment?.original.count ?? info.replicas.count
                 health.add(
@@ -259,7 +259,8 @@ extension PartitionInfo {
     ///
     /// Replicas that are joining do not count: they get no vote while the majority is lost.
     public func canHaveLeader(isLive: (ReplicaInfo) -> Bool) -> Bool {
-        let members = replicas.filter { !$0.joins }
+        // A first member that was away during a reassignment keeps `joins`, although it votes.
+        let members = reassignment == nil ? replicas : replicas.filter { !$0.joins }
         let voters = members.isEmpty ? desired : members
         return voters.count(where: isLive) > voters.count / 2
     }

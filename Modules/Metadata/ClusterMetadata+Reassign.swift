@@ -63,6 +63,18 @@ extension ClusterMetadata {
         return effects
     }
 
+    /// How many reassignments can go on at the moment.
+    ///
+    /// The others wait for a broker or for lost data, perhaps for ever. They copy nothing, so they
+    /// do not count where the number of moves is limited.
+    public var advancingReassignmentCount: Int {
+        reassignments.map(\.info).count { info in
+            let replacesOnlyCopy = info.brokers.count == 1 && !info.adding.isEmpty
+            return !replacesOnlyCopy && info.adding.allSatisfy { isAt($0) }
+                && info.canHaveLeader { isAt($0) }
+        }
+    }
+
     /// Remembers that the data of these replicas have to be deleted.
     mutating func addTombstone(_ nodes: [NodeID], of info: PartitionInfo, _ topic: TopicInfo) {
         guard !nodes.isEmpty else { return }

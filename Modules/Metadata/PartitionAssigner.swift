@@ -81,6 +81,8 @@ public struct PartitionAssigner: Sendable {
     private var candidates: [Candidate]
 
     /// The most replicas that `extend` may leave on a broker.
+    ///
+    /// `assign` goes above it only if too few brokers have room.
     public var replicasMax = Int.max
 
     /// Makes an assigner for these brokers, which must be different ones.

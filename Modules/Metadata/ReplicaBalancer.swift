@@ -42,18 +42,22 @@ public struct ReplicaBalancer: Sendable {
         public var brokers: [BrokerID]
         /// Whether it stays as it is, because it is being reassigned.
         public var isMoving: Bool
+        /// Whether a majority of its voters is online; nil if the voters are on `brokers`.
+        public var hasQuorum: Bool?
 
         /// Describes a partition.
         public init(
             group: RaftGroupID,
             topic: TopicID,
             brokers: [BrokerID],
-            isMoving: Bool = false
+            isMoving: Bool = false,
+            hasQuorum: Bool? = nil
         ) {
             self.group = group
             self.topic = topic
             self.brokers = brokers
             self.isMoving = isMoving
+            self.hasQuorum = hasQuorum
         }
     }
 

@@ -135,6 +135,43 @@ import Testing
         #expect(try await ask(world, .decommission).errorCode == 102)
     }
 
+    @Test func `moves that cannot end do not hold up a decommissioning`() async throws {
+        let world = try await started()
+        let creation = TopicCreation(
+            name: try name("alone"),
+            topicID: TopicID(UniqueID(high: 7, low: 7)),
+            assignments: Array(repeating: [4], count: ClusterController.copyMovesMax)
+        )
+        _ = try await world.log.propose(.createTopic(creation))
+        try await world.settle { world.metadata.startedReplicas(on: 4).count == 10 }
+        // The only copies are gone with the disk, so that nobody can fill their successors.
+        try await world.lose(4)
+        world.brokers.change(4) { ($0.isUp, $0.directory, $0.groups) = (true, directory(44), [:]) }
+        try await world.register(4, session: 2, level: FeatureLevel.newest)
+        try await world.settle { world.metadata.reassignmentCount == 10 }
+        _ = try await ask(world, .decommission, 1)
+        try await world.settle("broker 1 is empty") {
+            await world.moveGroups()
+            return holds(world, 1) == 0
+        }
+    }
+
+    @Test(arguments: [[4, 2, 3], [4]] as [[BrokerID]])
+    func `a broker that died while a copy moved there can be decommissioned`(
+        target: [BrokerID]
+    ) async throws {
+        let world = try await started()
+        try await world.lose(4)
+        #expect(try await world.reassign("orders", to: target).errorCode == 0)
+        #expect(try await ask(world, .planDecommission, 4).moveCount == 1)
+        _ = try await ask(world, .decommission, 4)
+        try await world.settle("it is removed") {
+            await world.moveGroups()
+            return world.metadata.broker(4) == nil && world.metadata.reassignmentCount == 0
+        }
+        #expect(try world.partition("orders").replicas.count == target.count)
+    }
+
     @Test func `older daemons prevent it by name`() async throws {
         let world = await World()
         try await world.registerAll()

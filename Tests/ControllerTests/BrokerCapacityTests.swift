@@ -23,6 +23,23 @@ import Testing
         #expect(try await world.createTopic("__consumer_offsets", partitions: 9).errorCode == 0)
     }
 
+    @Test func `new partitions go to the brokers that have room`() async throws {
+        let world = await World(brokers: 6, partitionsPerBrokerMax: 4)
+        try await world.registerAll(3)
+        #expect(try await world.createTopic("orders", partitions: 4).errorCode == 0)
+        for id in Int32(4)...6 { try await world.register(id) }
+        #expect(try await world.createTopic("more", partitions: 2).errorCode == 0)
+        let controller = world.controller
+        let increase = PartitionIncrease(name: "orders", count: 6)
+        let grown = try await world.whileTicking {
+            try await controller.createPartitions(
+                ControllerCreatePartitionsRequest(topics: [increase])
+            )
+        }
+        #expect(grown.topics.map(\.errorCode) == [0])
+        #expect(world.metadata.loads().allSatisfy { $0.replicas == 4 })
+    }
+
     @Test func `topics that get more copies leave room for new ones`() async throws {
         let world = await World(partitionsPerBrokerMax: 20)
         try await world.registerAll(2)

@@ -233,4 +233,29 @@ import Testing
         #expect(world.log.store.metadata.broker(1)?.listeners == listeners)
         try await beat()
     }
+
+    @Test func `a broker is not offline between two heartbeats, whatever the setting`()
+        async throws
+    {
+        let world = await World(brokerSilence: .milliseconds(500))
+        try await world.register(1)
+        func isAlive() async -> Bool? {
+            await world.controller.leaderState?.tracker.isAlive(1, at: world.clock.now)
+        }
+        world.clock.advance(.milliseconds(1_100))
+        #expect(await isAlive() == true)
+        world.clock.advance(.milliseconds(400))
+        #expect(await isAlive() == false)
+    }
+
+    @Test func `orders to a broker that stays away are given up`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        world.brokers.change(3) { $0.isUp = false }
+        _ = try await world.createTopic("orders", timeoutMs: 0)
+        try await world.lose(3)
+        try await world.settle("nothing is planned any more") { await world.controller.isAtRest }
+        world.brokers.change(3) { $0.isUp = true }
+        try await world.settle { world.metadata.startedReplicas(on: 3).count == 3 }
+    }
 }

@@ -118,6 +118,18 @@ import Testing
         #expect(world.brokers[2].kept.isEmpty)
     }
 
+    @Test func `a broker that is decommissioned does not wait for its dead disk`() async throws {
+        let world = try await started()
+        let found = try await loseDirectory(world)
+        world.brokers.change(2) { $0.featureLevel = FeatureLevel.newest }
+        for topic in world.metadata.topics {
+            _ = try await world.log.propose(.deleteTopic(topic.topicID))
+        }
+        try await world.settle { world.metadata.tombstones.map(\.group) == Array(found.keys) }
+        _ = try await world.log.propose(.decommissionBroker(2))
+        try await world.settle("it is removed") { world.metadata.broker(2) == nil }
+    }
+
     @Test func `an older copy of one directory is refused, and once accepted refilled alone`()
         async throws
     {

@@ -148,6 +148,21 @@ private func expectIdle(
         #expect(table.hasReached(2, 1) && !table.hasReached(3, 1))
     }
 
+    @Test func `the answer of an earlier session does not count for the next one`() throws {
+        let store = MetadataStore()
+        var table = PushTable()
+        var leaders = LeaderTable()
+        leaders.take(PartitionLeader(group: 1001, term: 2, node: 5))
+        table.leaderChanged(1001)
+        let early = try begun(table.begin(to: 1, store, leaders, at: .zero))
+        table.restarted(1)
+        table.succeed(early, to: 1, holding: 0, at: .zero)
+        let next = try begun(table.begin(to: 1, store, leaders, at: .zero))
+        #expect(next.request.leaders.map(\.group) == [1001])
+        table.succeed(next, to: 1, holding: 0, at: .zero)
+        expectIdle(table.begin(to: 1, store, leaders, at: .zero))
+    }
+
     @Test func `a push that fails is tried again later, with everything that is new`() throws {
         let store = MetadataStore()
         var table = PushTable()
@@ -206,11 +221,8 @@ private func expectIdle(
         )
     }
 
-    @Test func `metadata is answered as a delta, or in full to a stranger`() async throws {
-        let world = await World()
-        try await world.registerAll()
-        let handler = GetTopicMetadataHandler(controller: world.controller, store: world.log.store)
-        let context = RequestContext(
+    private func context(_ world: World) -> RequestContext {
+        RequestContext(
             header: RequestHeader(
                 clusterID: nil,
                 senderRole: .broker,
@@ -221,6 +233,45 @@ private func expectIdle(
             peer: "test",
             logger: world.capture.logger
         )
+    }
+
+    @Test func `a reader of several pages comes to an end while the metadata change`() async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        let store = world.log.store
+        let long = ConfigEntry("long", String(repeating: "x", count: MetadataStore.pageBytesMax))
+        let delta = ConfigDelta(set: TopicConfigs([long]))
+        _ = store.apply(.changeBrokerConfigs(delta), "{}", at: store.version + 1)
+        let handler = GetTopicMetadataHandler(controller: world.controller, store: store)
+        /// Reads a page; the metadata change after each.
+        func read(after last: GetTopicMetadataResponse?) async throws -> GetTopicMetadataResponse {
+            defer { _ = store.apply(.allocateProducerIDs(1), "{}", at: store.version + 1) }
+            let request = GetTopicMetadataRequest(
+                sinceVersion: 0,
+                page: last.map { $0.page + 1 } ?? 0,
+                pageVersion: last?.version
+            )
+            return try await handler.handle(request, context(world))
+        }
+        let first = try await read(after: nil)
+        let other = try await read(after: nil)
+        #expect(first.pages == 2 && other.version == first.version + 1)
+        for begun in [first, other] {
+            let next = try await read(after: begun)
+            #expect((next.page, next.version) == (1, begun.version))
+        }
+        // Only a few versions are kept: a reader that comes too late begins again.
+        for _ in 0..<3 { _ = try await read(after: nil) }
+        let page = try await read(after: first).page
+        #expect(page == 0)
+    }
+
+    @Test func `metadata is answered as a delta, or in full to a stranger`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        let handler = GetTopicMetadataHandler(controller: world.controller, store: world.log.store)
+        let context = context(world)
         let full = try await handler.handle(GetTopicMetadataRequest(sinceVersion: 0), context)
         #expect(full.full && full.pages == 1)
         #expect(try ClusterMetadata(json: Array(full.snapshot.utf8)) == world.log.store.metadata)

@@ -83,7 +83,25 @@ extension World {
     }
 }
 
+extension ClusterController {
+    /// Whether no plan is due, and no order is under way or waits to be sent again.
+    var isAtRest: Bool { leaderState?.needsPlan == false && leaderState?.orders.openCount == 0 }
+}
+
 @Suite struct ReassignTests {
+    @Test func `a topic that is set to automatic copies gets them at once`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1, replicas: 1)
+        try await world.settle { await world.controller.isAtRest }
+        let change = TopicConfigChange(
+            topicID: try #require(world.metadata.topic(try name("orders"))).topicID,
+            configs: TopicConfigs([ConfigEntry("martlet.replication.factor", "auto")])
+        )
+        _ = try await world.log.propose(.setTopicConfigs(change))
+        try await world.settle("copies are added") { world.metadata.reassignmentCount == 1 }
+    }
+
     @Test func `a topic without a number of copies gets three when the third broker joins`()
         async throws
     {

@@ -26,7 +26,8 @@ struct World {
         clock: ManualClock = ManualClock(),
         epoch: UInt64 = 1,
         leads: Bool = true,
-        partitionsPerBrokerMax: Int = 4_000
+        partitionsPerBrokerMax: Int = 4_000,
+        brokerSilence: Duration = .seconds(3)
     ) async {
         self.log = log
         self.brokers = fleet ?? FakeBrokers(1...count)
@@ -41,6 +42,7 @@ struct World {
         let brokers = self.brokers
         var configuration = ClusterController.Configuration(id: 1)
         configuration.partitionsPerBrokerMax = partitionsPerBrokerMax
+        configuration.brokerSilence = brokerSilence
         let controller = ClusterController(
             configuration,
             store: log.store,

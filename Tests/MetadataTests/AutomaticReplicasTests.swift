@@ -34,6 +34,15 @@ import Testing
         #expect(cluster.metadata.automaticReplicas == 1, "three could not be written to")
     }
 
+    @Test func `a damaged only copy does not keep other topics from growing`() throws {
+        var cluster = Cluster.withBrokers(3)
+        let damaged = try cluster.createTopic("damaged", 1, [[1]]).partitions[0]
+        let copy = ReplicaReference(group: damaged.group, node: damaged.replicas[0].node)
+        cluster.apply(.replaceReplicas([copy]))
+        try create("a", 2, in: &cluster)
+        #expect(cluster.metadata.missingCopies(atMost: 1).moves.count == 1)
+    }
+
     @Test func `topics grow when the third broker joins, the cluster's own first`() throws {
         var cluster = Cluster.withBrokers(2)
         try create("a", 1, partitions: 2, in: &cluster)

@@ -195,6 +195,31 @@ import Testing
         #expect(cluster.metadata.health.isServing && !cluster.metadata.health.isWell)
     }
 
+    @Test func `what all brokers want of acks=all counts, too`() throws {
+        var cluster = Cluster.withBrokers(1)
+        try cluster.createTopic("single", 1, [[1]])
+        let least = TopicConfigs([ConfigEntry("min.insync.replicas", "2")])
+        cluster.apply(.changeBrokerConfigs(ConfigDelta(set: least)))
+        #expect(cluster.metadata.health.refusingAcksAll == 1)
+    }
+
+    @Test func `a copy that was away during a reassignment votes afterwards`() throws {
+        var cluster = Cluster.withBrokers(4)
+        let group = try cluster.createTopic("orders", 1, [[1, 2, 3]]).partitions[0].group
+        cluster.apply(.reassignPartition(PartitionReassignment(group: group, brokers: [4, 2, 3])))
+        let move = try #require(cluster.metadata.partition(group)?.info.reassignment)
+        let copies = move.target.map { ReplicaReference(group: group, node: $0) }
+        cluster.apply(.replicasStarted(copies.filter { $0.node.broker != 3 }))
+        cluster.apply(
+            .membersChanged(GroupMembers(group: group, version: move.version, voters: move.target))
+        )
+        cluster.apply(.replicasStarted(copies))
+        try cluster.lose(2)
+        #expect(cluster.metadata.health.withoutLeader == 0)
+        try cluster.lose(3)
+        #expect(cluster.metadata.health.withoutLeader == 1)
+    }
+
     @Test func `a broker with another directory has lost its copies`() throws {
         var cluster = Cluster.withBrokers(1)
         try cluster.createTopic("single", 1, [[1]])

@@ -29,7 +29,7 @@ struct GetTopicMetadataHandler: InterBrokerRequestHandler {
                 leaders: await controller.reportedLeaders()
             )
         }
-        let pages = store.pages()
+        let pages = store.pages(of: request.pageVersion)
         // Pages of two versions do not fit together, so the reader begins again.
         let isSame = request.pageVersion == nil || request.pageVersion == pages.version
         let page = isSame ? request.page : 0
