@@ -33,7 +33,14 @@ final class DirectWriter: Sendable {
     /// There are as many as threads have written at the same time, so none waits for another.
     private static let spareBuffers = Mutex<[Buffer]>([])
 
-    private final class Buffer: Sendable { let memory = AlignedBuffer(bytes: 1 << 20) }
+    /// One huge page, if the kernel has any: then it pins one page for a write and gives the device
+    /// one piece of memory, instead of one for each 4 KiB.
+    private final class Buffer: Sendable {
+        private static let bytes = 2 << 20
+        let memory = AlignedBuffer(bytes: bytes, alignment: bytes)
+
+        init() { madvise(memory.base, memory.bytes, MADV_HUGEPAGE) }
+    }
 
     private let state = Mutex(State.untried)
 
@@ -121,9 +128,9 @@ struct AlignedBuffer: ~Copyable, @unchecked Sendable {
     let base: UnsafeMutableRawPointer
     let bytes: Int
 
-    init(bytes: Int) {
+    init(bytes: Int, alignment: Int = DirectWriter.blockBytes) {
         self.bytes = bytes
-        base = .allocate(byteCount: bytes, alignment: DirectWriter.blockBytes)
+        base = .allocate(byteCount: bytes, alignment: alignment)
     }
 
     deinit { base.deallocate() }
