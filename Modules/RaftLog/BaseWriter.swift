@@ -125,9 +125,9 @@ final class BaseWriter {
             let header = SegmentHeader(cluster: cluster, identity: identity, before: place(first))
             segments.append(try Segment.create(header, in: directory, files))
         }
-        var entries = run[...]
+        let entries = run[...]
         run = []
-        try segments.last?.append(&entries, context)
+        try segments.last?.append(entries, context)
         written = entries.last.map { LogPoint(after: $0.row) } ?? written
     }
 

@@ -280,26 +280,25 @@ final class GroupStore: @unchecked Sendable {
     /// - Parameter bytesMax: after so many bytes the rest goes on waiting.
     func flush(_ writer: SegmentWriter, bytesMax: Int = .max) throws(DiskError) {
         guard !pending.isEmpty else { return }
-        var entries = pending[...]
-        var bytes = 0
-        pending = []
+        // No entry is copied here: each copy would touch a payload that has left the caches.
+        var (done, bytes, hasFailed) = (0, 0, true)
         defer {
-            // What found no room waits on.
-            pending = Array(entries)
+            if done == pending.count { pending = [] } else { pending.removeFirst(done) }
             pendingBytes = FrameBuilder.bytes(of: pending[...])
-            viewWritten()
+            viewWritten(isStuck: hasFailed)
         }
-        while bytes < bytesMax, let next = entries.first {
+        while bytes < bytesMax, done < pending.count {
+            let next = pending[done]
             let segment = try segment(for: next, after: pendingBefore, writer)
             if let place = next.place, place.isWritten, place.first != segment.first {
                 // It has to be written once more, since its segment cannot go on.
-                entries[entries.startIndex] = try moved(next, writer)
+                pending[done] = try moved(next, writer)
                 continue
             }
-            let count = countFitting(entries, segment, writer, bytesMax: bytesMax - bytes)
-            var run = entries.prefix(count)
+            let count = countFitting(pending[done...], segment, writer, bytesMax: bytesMax - bytes)
+            let run = pending[done..<done + count]
             prepare(writer, after: pendingBefore)
-            do throws(DiskError) { try segment.append(&run, writer.context) } catch {
+            do throws(DiskError) { try segment.append(run, writer.context) } catch {
                 guard segment.isUnreadable(after: error) else { throw error }
                 // They go on in a new segment, as after a cut.
                 former.untrimmed.insert(segment.first)
@@ -308,10 +307,11 @@ final class GroupStore: @unchecked Sendable {
             }
             writer.markDirty(segment, in: directory)
             bytes += FrameBuilder.bytes(of: run)
-            entries = entries.dropFirst(count)
+            done += count
             if let row = run.last?.row { written = LogPoint(after: row) }
             pendingBefore = written
         }
+        hasFailed = false
     }
 
     /// Lets go of the open files of a group that is deleted.
@@ -432,11 +432,14 @@ final class GroupStore: @unchecked Sendable {
         }
     }
 
-    /// Shows readers how far the segments go, and what waits for them.
-    func viewWritten() {
+    /// Shows readers how far the segments go.
+    ///
+    /// - Parameter isStuck: whether what waits cannot be written now. Then readers see it, too,
+    ///   until it is written.
+    func viewWritten(isStuck: Bool) {
         view.withLock { view in
             view.written = written
-            view.unwritten = pending
+            if isStuck || !view.unwritten.isEmpty { view.unwritten = pending }
             guard let segment = segments.last, !view.spans.isEmpty else { return }
             view.spans[view.spans.count - 1] = segment.span
         }

@@ -455,5 +455,6 @@ extension LogWriter {
         swap(&finished, &told)
         for completion in told { completion(.success(())) }
         told.removeAll(keepingCapacity: true)
+        takeOverIfFree()
     }
 }

@@ -148,6 +148,17 @@ extension LogWriter {
         if begins { takeSegmentTurn() }
     }
 
+    /// Lets the entries that were handed over wait in their groups, unless segments are being
+    /// written: then that thread does it.
+    ///
+    /// It is cheaper here, since the entries are still in the processor's caches.
+    func takeOverIfFree() {
+        _ = segmentsHeld.withLockIfAvailable { _ in
+            takeOver()
+            tellBacklog()
+        }
+    }
+
     /// Has everything written to segments that waits now, unless it waits for room.
     func flushSegments() {
         let begins = segmentBacklog.withLock { backlog in
@@ -316,7 +327,7 @@ extension LogWriter {
                 left = try self.withSegments { () throws(DiskError) -> Int in
                     guard !self.hasFailed, store.isWaiting, !self.hasNoRoomForSegments else {
                         // What waits for room is read from memory, as it is at this moment.
-                        if store.isWaiting { store.viewWritten() }
+                        if store.isWaiting { store.viewWritten(isStuck: true) }
                         return 0
                     }
                     let bytes = bytes ?? store.pendingBytes

@@ -159,14 +159,12 @@ final class Segment {
         side = nil
     }
 
-    /// Writes consecutive entries after the last one and sets their rows' positions.
+    /// Writes consecutive entries after the last one, with rows that say where their payloads are.
     ///
     /// After an error they may be written again: the segment ends where it ended before.
-    func append(_ entries: inout ArraySlice<LoggedEntry>, _ context: SegmentContext)
-        throws(DiskError)
-    {
+    func append(_ entries: ArraySlice<LoggedEntry>, _ context: SegmentContext) throws(DiskError) {
         let ends = (logBytes, sideBytes)
-        do throws(DiskError) { try write(&entries, context) } catch {
+        do throws(DiskError) { try write(entries, context) } catch {
             (logBytes, sideBytes) = ends
             throw error
         }
@@ -228,25 +226,29 @@ final class Segment {
         return (file, end)
     }
 
-    private func write(_ entries: inout ArraySlice<LoggedEntry>, _ context: SegmentContext)
+    private func write(_ entries: ArraySlice<LoggedEntry>, _ context: SegmentContext)
         throws(DiskError)
     {
         precondition(entries.first?.row.index == last + 1, "a gap in segment \(first)")
         context.batches.reset()
+        context.rows.reset()
         let start = logBytes
         if let row = entries.first?.row, entries.first?.place?.isWritten == true {
             precondition(row.position == logBytes, "entry \(row.index) is in the wrong place")
             logBytes = entries.last?.row.logEnd ?? logBytes
+            for place in entries.indices { context.add(entries[place].row) }
             return try finish(entries, context)
         }
         for place in entries.indices {
-            if entries[place].row.flags.contains(.side) {
-                entries[place].row.position = try writeSide(entries[place], context)
+            var row = entries[place].row
+            if row.flags.contains(.side) {
+                row.position = try writeSide(entries[place], context)
             } else {
                 // An entry without payload remembers where the batches end.
-                entries[place].row.position = start + UInt64(context.batches.byteCount)
+                row.position = start + UInt64(context.batches.byteCount)
                 context.batches.add(entries[place].payload)
             }
+            context.add(row)
         }
         if context.batches.byteCount > 0 {
             let end = start + UInt64(context.batches.byteCount)
@@ -281,7 +283,7 @@ final class Segment {
         _ entries: ArraySlice<LoggedEntry>,
         _ context: SegmentContext
     ) throws(DiskError) {
-        try writeRows(entries, context)
+        try writeRows(context)
         let end = entries.last?.row.flags.contains(.endsSegment) ?? isEnded
         if end { try returnReserve(after: last + UInt64(entries.count), context) }
         last = last + UInt64(entries.count)
@@ -301,15 +303,7 @@ final class Segment {
         try Self.cut(open(&log, "log", upTo: 0, context, stepMin: 0), to: logBytes)
     }
 
-    private func writeRows(
-        _ entries: ArraySlice<LoggedEntry>,
-        _ context: SegmentContext
-    ) throws(DiskError) {
-        context.rows.reset()
-        for place in entries.indices {
-            let target = context.rows.extend(by: EntryRow.diskBytes)
-            entries[place].row.store(to: target, group: context.header.group)
-        }
+    private func writeRows(_ context: SegmentContext) throws(DiskError) {
         let position = SegmentPath.rowPosition(last + 1, first: first)
         let end = position + UInt64(context.rows.count)
         let file = try open(&rows, "entries", upTo: end, context, stepMin: 4096)
@@ -424,6 +418,11 @@ final class SegmentContext {
         stepBytesMax = UInt64(options.segmentStepBytesMax)
         batches = PartsBuilder(copiedBytesMax: options.copiedPayloadBytesMax)
         segmentBytes = options.metrics.segmentBytes
+    }
+
+    /// Adds a row to ``rows``, as it is to stand on disk.
+    func add(_ row: EntryRow) {
+        row.store(to: rows.extend(by: EntryRow.diskBytes), group: header.group)
     }
 
     /// The smallest write that goes past the page cache, and so waits for the disk; bytes.
