@@ -423,10 +423,14 @@ extension RaftManager: RaftMessageSink {
         if !hasBase, holdsBack(message, for: replica) { return }
         if message.type == .transferLeader { return handOver(replica, to: message.from) }
         if isTooMuch(message, for: replica) { return }
-        var message = message
-        interceptor?.arriving(&message, at: replica)
         if message.type == .appendResponse, message.reject { metrics.appendsRejected.add() }
-        replica.step(message)
+        if let interceptor {
+            var seen = message
+            interceptor.arriving(&seen, at: replica)
+            replica.step(seen)
+        } else {
+            replica.step(message)
+        }
         replica.noticeArrivedSnapshots()
         wasStepped(replica)
     }

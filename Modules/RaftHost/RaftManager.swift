@@ -286,7 +286,11 @@ extension RaftManager {
             storage.writes.append(try replica.prepareAppend(message))
             if isAwaited { storage.isWriteAwaited = true }
             // An interceptor hears of every write, in their order.
-            if isAwaited || interceptor != nil { storage.unsubmitted.append((replica, message)) }
+            guard isAwaited || interceptor != nil else { return true }
+            let last = message.entries.lastIndex
+            var write = AwaitedWrite(replica: replica, last: last, responses: message.responses)
+            if let interceptor { write.tellStored = { interceptor.stored(message, of: replica) } }
+            storage.unsubmitted.append(write)
             return true
         } catch {
             LogLines.malformed(replica, error, logger)
@@ -329,17 +333,16 @@ extension RaftManager {
             return storageFailed(error)
         }
         guard !hasFailed else { return }
-        // A copy of a message would count the owners of its payloads, which nobody asks for here.
         for place in batch.indices {
-            let replica = batch[place].0
-            defer { spare.takeBackResponses(of: &batch[place].1) }
+            let replica = batch[place].replica
+            defer { spare.takeBack(responses: &batch[place].responses) }
             guard !replica.isStopped, !replica.isSuspect else { continue }
-            if let last = batch[place].1.entries.lastIndex {
+            if let last = batch[place].last {
                 replica.durable = last
                 replica.log.persisted(upTo: last)
             }
-            interceptor?.stored(batch[place].1, of: replica)
-            let responses = batch[place].1.responses
+            batch[place].tellStored?()
+            let responses = batch[place].responses
             // Nobody has waited for it.
             if responses.isEmpty { continue }
             for response in responses {

@@ -112,7 +112,7 @@ extension Replica {
             proposed: .now(),
             proposer: proposer
         )
-        manager.markDirty(self)
+        if !isDirty { manager.markDirty(self) }
         if case .appended = acknowledgement {
             tell(proposer, proposal.done)
         } else {
@@ -138,7 +138,7 @@ extension Replica {
     func answerProposals() {
         if !copying.isEmpty { answerCopied() }
         guard !pending.isEmpty else { return }
-        let now = NIODeadline.now()
+        let (now, manager) = (NIODeadline.now(), manager)
         while let first = pending.first {
             let reached =
                 switch first.acknowledgement {

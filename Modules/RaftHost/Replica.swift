@@ -304,7 +304,7 @@ extension Replica {
         )
         if let snapshot = message.snapshot { try restore(snapshot) }
         if !message.entries.isEmpty { hasNewEntries = true }
-        for entry in message.entries {
+        message.entries.visit { entry in
             guard let row = log.row(at: entry.index) else {
                 preconditionFailure("group \(id): no row for the new entry \(entry.index)")
             }
@@ -315,7 +315,7 @@ extension Replica {
 
     /// Applies committed entries and answers who waited for them.
     func apply(_ message: Message) {
-        for entry in message.entries {
+        message.entries.visit { entry in
             precondition(
                 entry.index == applied + 1,
                 "group \(id): entry \(entry.index) applied after \(applied)"

@@ -17,11 +17,11 @@ final class StorageDirectory {
     var writes: [GroupWrite] = []
     /// Whether anybody waits for some of them.
     var isWriteAwaited = false
-    var unsubmitted: [(Replica, Message)] = []
+    var unsubmitted: [AwaitedWrite] = []
     /// The submissions that the disk has not answered, oldest first.
-    var submitted: Deque<[(Replica, Message)]> = []
+    var submitted: Deque<[AwaitedWrite]> = []
     /// Some that were answered, emptied: their memory is used again.
-    var answeredLists: [[(Replica, Message)]] = []
+    var answeredLists: [[AwaitedWrite]] = []
     /// The room on its disk.
     var disk = DiskView()
     let metrics: DiskMetrics
@@ -29,6 +29,19 @@ final class StorageDirectory {
     init(_ log: LogDirectory, number: Int, metrics: DiskMetrics) {
         (self.log, self.number, self.metrics) = (log, number, metrics)
     }
+}
+
+/// What a replica has to hear when its write is durable.
+///
+/// Much smaller than the message that has asked for the write, and without its payloads.
+struct AwaitedWrite {
+    let replica: Replica
+    /// The last entry of the write; nil if it has none.
+    let last: LogIndex?
+    /// What is to be delivered then.
+    var responses: [Message]
+    /// Tells the interceptor; nil if there is none.
+    var tellStored: (() -> Void)?
 }
 
 /// What is shown of the disk of one data directory.

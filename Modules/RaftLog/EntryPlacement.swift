@@ -14,8 +14,7 @@ struct EntryPlacement: Sendable {
         var logged: [LoggedEntry] = []
         logged.reserveCapacity(entries.count)
         var place = before
-        for number in 0..<entries.count {
-            let entry = entries[number]
+        try entries.visit { entry throws(RaftLogError) in
             guard entry.index == place.index + 1, entry.term >= place.term else {
                 throw malformed(entry.index, "index or term does not follow \(place.index)")
             }
@@ -41,7 +40,7 @@ struct EntryPlacement: Sendable {
             if entry.type != .normal {
                 flags = .side
             } else if let batch = try batch(in: entry, at: place.nextOffset) {
-                payload = Payload(batch)
+                if payload.storage !== batch { payload = Payload(batch) }
                 (count, timestamp) = (batch.offsetCount, batch.maxTimestamp)
             } else {
                 flags = try self.flags(ofCommand: entry)

@@ -47,7 +47,7 @@ extension GroupLog: LogStorage {
 
     /// One entry from memory; if it is not there it is wanted, as by `entries`.
     public func entry(at index: LogIndex) throws(LogStorageError) -> Entry {
-        if index >= tail.firstPayload, let entry = tail.entry(at: index) { return Entry(entry) }
+        if index >= tail.firstPayload, let entry = tail.raftEntry(at: index) { return entry }
         guard let entry = try entries(from: index, to: index + 1, maxBytes: .max).first else {
             throw .unavailable
         }
@@ -64,7 +64,7 @@ extension GroupLog: LogStorage {
         guard to <= end.index + 1 else { throw .unavailable }
         guard from < to else { return [] }
         if from >= tail.firstPayload {
-            return collect(from: from, to: to, maxBytes) { tail.entry(at: $0).map(Entry.init) }
+            return collect(from: from, to: to, maxBytes) { tail.raftEntry(at: $0) }
         }
         if let range = fetched.first(where: { $0.first <= from && from <= $0.last }) {
             return collect(from: from, to: min(to, range.last + 1), maxBytes) {
@@ -257,16 +257,5 @@ extension GroupLog: LogStorage {
             batches.append(batch)
         }
         return batches
-    }
-}
-
-extension Entry {
-    fileprivate init(_ logged: LoggedEntry) {
-        self.init(
-            term: logged.row.term,
-            index: logged.row.index,
-            type: logged.row.type,
-            payload: logged.payload
-        )
     }
 }

@@ -40,6 +40,13 @@ struct TailEntries {
         return entries[head + Int(index - first)]
     }
 
+    /// An entry as consensus knows it.
+    func raftEntry(at index: LogIndex) -> Entry? {
+        guard let row = row(at: index) else { return nil }
+        let payload = entries[head + Int(index - first)].payload
+        return Entry(term: row.term, index: index, type: row.type, payload: payload)
+    }
+
     /// Puts a row in the place of the one that stands for the same entry, if it is here.
     mutating func replace(_ row: EntryRow) {
         guard row.index >= first, row.index < next else { return }

@@ -164,7 +164,8 @@ final class SteadyGroup {
             }
         }
         for place in member.ready.messages.indices {
-            member.spare.takeBackResponses(of: &member.ready.messages[place])
+            var responses = member.ready.messages[place].takeResponses()
+            member.spare.takeBack(responses: &responses)
         }
     }
 

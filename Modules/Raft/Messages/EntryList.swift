@@ -50,6 +50,16 @@ public struct EntryList: Sendable {
         for entry in entries { append(entry) }
     }
 
+    /// Calls `body` with each entry in order; faster than a loop over the list.
+    @inline(__always)
+    public func visit<Failure>(_ body: (Entry) throws(Failure) -> Void) throws(Failure) {
+        guard let many else {
+            if count == 1 { try body(one) }
+            return
+        }
+        for place in many.indices { try body(many[place]) }
+    }
+
     /// Adds the entries from a place on to an array.
     func append(from place: Int, to array: inout [Entry]) {
         if let many {

@@ -40,7 +40,7 @@ public struct Message: Sendable {
     }
 
     /// Takes out the responses that were given to it.
-    mutating func takeResponses() -> [Message]? { storedResponses.take() }
+    public mutating func takeResponses() -> [Message] { storedResponses.take() ?? [] }
 
     private var storedResponses: [Message]?
     private var isAnsweredByItself = false

@@ -92,6 +92,7 @@ extension RaftNode {
         // Former leaders' entries can only be committed through one of this term.
         let isAppended = append([Entry()])
         precondition(isAppended, "empty entry was dropped")
+        acknowledgeOwnEntries()
         sink.info("\(id.hexadecimal) became leader at term \(term)")
     }
 

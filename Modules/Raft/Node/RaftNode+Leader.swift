@@ -62,9 +62,12 @@ extension RaftNode {
     mutating func handleProposal(_ message: Message) throws(RaftError) {
         precondition(!message.entries.isEmpty, "\(id.hexadecimal) stepped empty MsgProp")
         try accept(message.entries, from: message.from)
+        acknowledgeOwnEntries()
     }
 
-    /// Appends entries that a replica proposes, or nobody in particular; the caller sends them.
+    /// Appends entries that a replica proposes, or nobody in particular.
+    ///
+    /// The caller acknowledges and sends them.
     mutating func accept(_ proposed: EntryList, from proposer: NodeID) throws(RaftError) {
         // A leader that was removed must not add to a log it has no part in.
         guard tracker.contains(id) else { throw .proposalDropped }
@@ -112,9 +115,12 @@ extension RaftNode {
             entries.stamp(place, term: term, index: last)
         }
         log.append(entries)
-        // The own acknowledgement counts like any other: when the entries are durable.
-        send(Message(type: .appendResponse, to: id, index: last))
         return true
+    }
+
+    /// Tells this leader of its own entries; that counts like any answer, when they are durable.
+    mutating func acknowledgeOwnEntries() {
+        send(Message(type: .appendResponse, to: id, index: log.lastIndex))
     }
 
     // MARK: Answers

@@ -10,10 +10,12 @@ extension RaftNode {
         guard role == .leader else { throw .proposalDropped }
         try accept(EntryList(Entry(payload: payload)), from: id)
         // The own acknowledgement of the last entry is one of all entries before it.
-        let former = messagesAfterAppend.count - 2
-        if former >= 0, messagesAfterAppend[former].acknowledges(id, in: term) {
-            messagesAfterAppend.remove(at: former)
+        let former = messagesAfterAppend.count - 1
+        guard former >= 0, messagesAfterAppend[former].acknowledges(id, in: term) else {
+            return acknowledgeOwnEntries()
         }
+        messagesAfterAppend[former].index = log.lastIndex
+        if traceHook != nil { traceSent(messagesAfterAppend[former]) }
     }
 
     /// Sends every member the entries that it lacks, as far as its window lets through.

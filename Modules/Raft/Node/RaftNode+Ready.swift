@@ -29,7 +29,7 @@ extension RaftNode {
     /// Takes everything that is to be done, in place of what was taken the last time.
     ///
     /// Memory is used again: a steady group asks for none, if its owner calls
-    /// ``SpareMemory/takeBackResponses(of:)``.
+    /// ``SpareMemory/takeBack(responses:)``.
     public mutating func ready(into ready: inout Ready) {
         ready.removeAll()
         ready.entries = log.unstable.nextEntries

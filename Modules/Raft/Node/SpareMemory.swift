@@ -13,10 +13,7 @@ public final class SpareMemory {
     /// Takes back the list in which a `storageAppend` has carried its responses.
     ///
     /// To be called when they are delivered. If it is not, the next write asks for a new list.
-    public func takeBackResponses(of message: inout Message) {
-        guard var responses = message.takeResponses() else { return }
-        messages.takeBack(&responses)
-    }
+    public func takeBack(responses: inout [Message]) { messages.takeBack(&responses) }
 }
 
 /// Empty arrays that have memory; the one that came back last is lent first.

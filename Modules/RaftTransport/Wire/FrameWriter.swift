@@ -322,7 +322,7 @@ extension FrameWriter {
     private mutating func encodeEntries(_ message: Message) {
         writeVarints(UInt64(message.entries.count))
         var expected = message.index
-        for entry in message.entries {
+        message.entries.visit { entry in
             expected += 1
             precondition(
                 entry.index == expected || message.type == .propose,
