@@ -153,6 +153,8 @@ extension LogWriter {
     ///
     /// It is cheaper here, since the entries are still in the processor's caches.
     func takeOverIfFree() {
+        // What waits for room may be very much, and readers share it: it would be copied.
+        guard !hasNoRoomForSegments else { return }
         _ = segmentsHeld.withLockIfAvailable { _ in
             takeOver()
             tellBacklog()
