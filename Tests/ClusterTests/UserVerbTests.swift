@@ -47,7 +47,16 @@ extension ClusterTests {
                 let empty = try await Self.run(cluster, "user", "create", "b", input: "\n")
                 #expect(empty.exit == .status(64), "\(empty.report)")
                 let other = try await Self.run(cluster, "user", "passwd", "app", input: "other\n")
-                #expect(other.isSuccess, "\(other.report)")
+                #expect(other.isSuccess && other.errors.isEmpty, "\(other.report)")
+                let half = try await Self.run(
+                    cluster,
+                    "user",
+                    "passwd",
+                    "app",
+                    "--mechanism=SCRAM-SHA-512",
+                    input: "third\n"
+                )
+                #expect(half.errors.contains("still works with SCRAM-SHA-256"), "\(half.report)")
                 let list = try await Self.run(cluster, "user", "list", "--long")
                 #expect(list.output.contains("SCRAM-SHA-256, SCRAM-SHA-512"), "\(list.report)")
                 let absent = try await Self.run(cluster, "user", "delete", "nobody")

@@ -46,13 +46,17 @@ struct PasswordOptions: ParsableArguments {
         }
     }
 
+    /// The ways to log in for which the password is set.
+    var mechanisms: [SaslMechanism] {
+        (mechanism.isEmpty ? ScramArgument.allCases : mechanism).map(\.mechanism)
+    }
+
     /// Gives a user a new password, which a person or a pipe tells.
     func set(ofUser name: String, _ client: ClusterClient) async throws {
-        let mechanisms = mechanism.isEmpty ? ScramArgument.allCases : mechanism
         try await client.setPassword(
             try NewPassword.read(for: name),
             ofUser: name,
-            mechanisms: mechanisms.map(\.mechanism),
+            mechanisms: mechanisms,
             iterations: iterations
         )
     }
@@ -111,9 +115,13 @@ struct Passwd: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-user") { client in
-            _ = try await known([user], client)
+            let before = try await known([user], client).flatMap(\.credentials)
             try await password.set(ofUser: user, client)
             print("user '\(user)' has a new password")
+            for old in before.map(\.mechanism) where !password.mechanisms.contains(old) {
+                Terminal.say("martlet user: the old password still works with \(old.rawValue)")
+                Terminal.say("  To change it there too, leave out --mechanism.")
+            }
         }
     }
 }
