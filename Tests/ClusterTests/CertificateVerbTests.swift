@@ -140,6 +140,78 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the key of a revoked certificate is not certified again`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--broker", "1=b1", "--client", "app")
+                let paths = ["machines/b1/peer", "machines/b1/server", "clients/app/client"]
+                let stolen = try paths.map {
+                    try PrivateKey(pem: readFile("\(desk.store)/\($0).key"))
+                }
+                _ = try await desk.done("revoke", "b1", "app")
+                _ = try await desk.done("renew", "b1")
+                _ = try await desk.done("init", "--client", "app")
+                for (path, key) in zip(paths, stolen) {
+                    let new = try desk.certificate("\(path).crt")
+                    let own = try PrivateKey(pem: readFile("\(desk.store)/\(path).key"))
+                    let (fitsStolen, fitsOwn) = (try key.fits(new), try own.fits(new))
+                    #expect(!fitsStolen && fitsOwn, "\(path)")
+                }
+            }
+        }
+
+        @Test func `a wrong name keeps no other one from the machines' lists`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--broker=1=b1", "--client=a", "--client=b")
+                let list = "\(desk.store)/machines/b1/client-revoked"
+                let serials = try ["a", "b"].map {
+                    try desk.certificate("clients/\($0)/client.crt").serial
+                }
+                let wrong = try await desk.cert("revoke", "a", "nobody", "b", "--out", desk.store)
+                #expect(wrong.exit == .status(1), "\(wrong.report)")
+                #expect(wrong.errors.contains("'nobody' has no certificate"), "\(wrong.report)")
+                #expect(serials.allSatisfy { readFile(list).contains($0) })
+                // As if the run had been interrupted before it wrote the machines' lists.
+                try writeFile(list, "")
+                _ = try await desk.cert("revoke", "a", "b", "--out", desk.store)
+                #expect(serials.allSatisfy { readFile(list).contains($0) })
+            }
+        }
+
+        @Test func `a machine with a long name is renewed and revoked`() async throws {
+            try await onDesk { desk in
+                let host = "b1.\(String(repeating: "x", count: 60)).example"
+                _ = try await desk.done("init", "--broker", "1=\(host)", "--days", "10")
+                let path = "machines/\(host)/peer.crt"
+                let first = try desk.certificate(path)
+                _ = try await desk.done("renew", "--within", "30")
+                #expect(try desk.certificate(path).serial != first.serial)
+                _ = try await desk.done("renew", host, "--new-keys")
+                let listed = readFile("\(desk.store)/machines/\(host)/peer-revoked")
+                #expect(listed.contains(first.serial))
+            }
+        }
+
+        @Test func `a renewal that fails half-way forgets no revocation`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--broker", "1=b1", "--days", "10")
+                let old = try desk.certificate("machines/b1/peer.crt")
+                // Machines come before clients, and a folder here keeps the key from being written.
+                let obstacle = "\(desk.store)/clients/admin/client.key.new"
+                try Places.makeFolder(obstacle)
+                let failed = try await desk.cert(
+                    "renew",
+                    "--within=30",
+                    "--new-keys",
+                    "--out",
+                    desk.store
+                )
+                #expect(failed.exit == .status(1), "\(failed.report)")
+                Places.remove(obstacle)
+                _ = try await desk.done("renew", "--within=30", "--new-keys")
+                #expect(readFile("\(desk.store)/machines/b1/peer-revoked").contains(old.serial))
+            }
+        }
+
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
                 let etc = try await desk.prepareMachine()

@@ -192,13 +192,16 @@ struct CertificateStore {
         hasNewKey: Bool
     ) throws {
         let (keyPath, path) = ("\(folder)/\(name).key", "\(folder)/\(name).crt")
-        let kept = hasNewKey ? nil : try SmallFiles.read(keyPath)
+        // Somebody else may have the key of a revoked certificate, and could use the new one.
+        // A renewal also replaces a certificate that cannot be read.
+        let isRevoked = try (try? certificate(path)).map(authority.hasRevoked) ?? false
+        let kept = hasNewKey || isRevoked ? nil : try SmallFiles.read(keyPath)
         let key = try certificates(of: keyPath) {
             if let kept { try PrivateKey(pem: kept) } else { try PrivateKey() }
         }
         if !isRenewed, kept != nil, let old = try certificate(path),
             old.hosts.map(DaemonPlace.canonical) == template.hosts, old.uris == template.uris,
-            try certificates(of: path, { try key.fits(old) }), try !authority.hasRevoked(old)
+            try certificates(of: path, { try key.fits(old) })
         {
             return
         }

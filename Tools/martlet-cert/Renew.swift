@@ -10,7 +10,8 @@ struct Renew: ToolCommand {
         discussion: """
             Without a name all are renewed. Install them again and reload the daemons; connections \
             stay open. Keys are kept, unless --new-keys is given: for a key that someone else may \
-            have. The former certificates are then revoked.
+            have. The former certificates are then revoked. The key of a revoked certificate is \
+            never kept.
             """
     )
 
@@ -37,34 +38,38 @@ struct Renew: ToolCommand {
         where !clients.contains(name) && !machines.contains(where: { $0.name == name }) {
             throw ToolFailure(.refused, "\(store.folder) has no machine and no client '\(name)'")
         }
-        var revoked: [(StoredAuthority, [Certificate])] = []
         var count = 0
-        func isDue(_ candidate: String) throws -> Bool {
-            guard name.isEmpty || name.contains(candidate) else { return false }
+        func renewIfDue(_ candidate: String, _ provide: () throws -> Void) throws {
+            guard name.isEmpty || name.contains(candidate) else { return }
             let former = try [store.clients, store.peers].map {
                 ($0, try $0.issued(to: candidate))
             }
             // Who has nothing that is not revoked gets a new one only by name.
-            guard !name.isEmpty || former.contains(where: { !$0.1.isEmpty }) else { return false }
+            guard !name.isEmpty || former.contains(where: { !$0.1.isEmpty }) else { return }
             if let within {
                 let end = Terminal.wallClockMilliseconds / 1_000 + Int64(within) * 86_400
                 // Each authority's latest one is in use.
                 let isSoon = former.contains { _, issued in
                     issued.map(\.validity.notAfter).max().map { $0 < end } ?? false
                 }
-                guard isSoon else { return false }
+                guard isSoon else { return }
             }
-            if newKeys { revoked += former }
+            try provide()
             count += 1
-            return true
+            // At once: if a later one fails, this one is not due in the next run.
+            guard newKeys else { return }
+            for (authority, certificates) in former { try authority.revoke(certificates) }
         }
-        for machine in machines where try isDue(machine.name) {
-            try store.provide(machine, isRenewed: true, hasNewKeys: newKeys)
+        for machine in machines {
+            try renewIfDue(machine.name) {
+                try store.provide(machine, isRenewed: true, hasNewKeys: newKeys)
+            }
         }
-        for client in clients where try isDue(client) {
-            try store.provide(client: client, isRenewed: true, hasNewKey: newKeys)
+        for client in clients {
+            try renewIfDue(client) {
+                try store.provide(client: client, isRenewed: true, hasNewKey: newKeys)
+            }
         }
-        for (authority, former) in revoked { try authority.revoke(former) }
         try store.spread()
         guard count > 0 else { return Terminal.put("nothing is due\n") }
         Terminal.put(

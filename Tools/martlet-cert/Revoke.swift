@@ -20,11 +20,10 @@ struct Revoke: ToolCommand {
 
     func perform() async throws {
         let store = try CertificateStore(options)
+        var unknown: [String] = []
         for name in name {
             let found = try [store.clients, store.peers].map { ($0, try $0.issued(to: name)) }
-            guard found.contains(where: { !$0.1.isEmpty }) else {
-                throw ToolFailure(.refused, "'\(name)' has no certificate that is not revoked")
-            }
+            if found.allSatisfy(\.1.isEmpty) { unknown.append("'\(name)'") }
             for (authority, certificates) in found {
                 try authority.revoke(certificates)
                 for certificate in certificates {
@@ -32,13 +31,20 @@ struct Revoke: ToolCommand {
                 }
             }
         }
+        // Also if nothing is new: an earlier run may have ended before this.
         try store.spread()
-        Terminal.put(
-            """
-            install the lists on every machine (martlet cert install DIR), and then: \
-            systemctl reload brokerd controllerd
+        if unknown.count < name.count {
+            Terminal.put(
+                """
+                install the lists on every machine (martlet cert install DIR), and then: \
+                systemctl reload brokerd controllerd
 
-            """
-        )
+                """
+            )
+        }
+        guard unknown.isEmpty else {
+            let names = "\(unknown.joined(separator: ", ")) \(unknown.count == 1 ? "has" : "have")"
+            throw ToolFailure(.refused, "\(names) no certificate that is not revoked")
+        }
     }
 }

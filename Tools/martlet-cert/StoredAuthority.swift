@@ -78,7 +78,7 @@ struct StoredAuthority {
 
     /// Everything that was signed and not revoked.
     ///
-    /// - Parameter name: a subject's name or a serial number; nil for all.
+    /// - Parameter name: a machine's or client's name, or a serial number; nil for all.
     func issued(to name: String? = nil) throws -> [Certificate] {
         try SmallFiles.names(in: "\(folder)/issued").compactMap { file in
             guard file.hasSuffix(".crt"), let text = try SmallFiles.read("\(folder)/issued/\(file)")
@@ -86,7 +86,9 @@ struct StoredAuthority {
             let found = try certificates(of: "\(folder)/issued/\(file)") {
                 try Certificate(pem: text)
             }
-            let isMeant = name == nil || found.commonName == name || found.serial == name
+            // A subject has room for only the first 64 letters of a machine's name.
+            let owner = found.hosts.first.map(DaemonPlace.canonical) ?? found.commonName
+            let isMeant = name == nil || owner == name || found.serial == name
             return try isMeant && !hasRevoked(found) ? found : nil
         }
     }
