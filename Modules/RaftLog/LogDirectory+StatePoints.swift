@@ -38,12 +38,12 @@ extension LogDirectory {
             row.flags.contains(.endsSegment) || segmentEnds(of: group).contains(row.index)
         let files = endsSegment ? statePoints(store) : statePoints(store).recent
         let (writer, cluster) = (writer, cluster ?? ClusterID(.zero))
-        let body = { @Sendable (_: SegmentReader) throws(RaftLogError) -> Int in
+        let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Int in
             guard !writer.hasFailed else { throw .halted }
             let bytes = files.encoded(state(), at: LogPoint(after: row), cluster)
             try reading { () throws(DiskError) in
                 try files.write(bytes, at: row.index)
-                if endsSegment { try files.thinOut() }
+                if endsSegment { try files.thinOut(in: reader.view) }
                 try files.recent.remove(before: row.index)
             }
             return bytes.count

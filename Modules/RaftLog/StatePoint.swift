@@ -103,12 +103,25 @@ struct StatePointFiles {
     /// More files than this are thinned out: then a log begins a little earlier than it could.
     private static let countMax = 128
 
-    /// Removes every second file where there are too many, but neither the first nor the last ones.
-    func thinOut() throws(DiskError) {
-        let indexes = try files.list(directory).compactMap(index).sorted()
+    /// Removes files where there are too many, so that the others are spread evenly over a log.
+    ///
+    /// Old segments can go only up to a file that is left, so the old ones must not become rare.
+    /// The file with which the log begins stays, as do the next one and the last two.
+    func thinOut(in view: GroupView) throws(DiskError) {
+        let indexes = try files.list(directory).compactMap(index).filter { $0 > view.start.index }
         guard indexes.count > Self.countMax else { return }
-        for place in stride(from: 1, to: indexes.count - 2, by: 2) {
-            try files.remove(path(indexes[place]))
+        var segment = 0
+        var left = indexes.sorted().map { index in
+            while segment < view.spans.count, view.spans[segment].last < index { segment += 1 }
+            return (index: index, segment: segment)
+        }
+        while left.count > Self.countMax {
+            // The one whose neighbours are closest to each other is missed least.
+            let gaps = (1..<left.count - 2).map {
+                (left[$0 + 1].segment - left[$0 - 1].segment, $0)
+            }
+            guard let (_, place) = gaps.min(by: <) else { return }
+            try files.remove(path(left.remove(at: place).index))
         }
     }
 

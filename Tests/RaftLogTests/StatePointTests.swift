@@ -2,6 +2,7 @@ import Disk
 import Glibc
 import Model
 import Raft
+import Synchronization
 import Testing
 
 @testable import RaftLog
@@ -102,6 +103,28 @@ import Testing
         #expect(log.firstIndex == 9)
         try Self.trim(harness, below: 18)
         #expect(try Self.files(harness) == ([13, 17], [12, 16]))
+    }
+
+    @Test func `a log of many segments can begin near any of them`() throws {
+        let harness = try Harness()
+        let log = try Self.fill(harness, segments: 1)
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let states = harness.directory.statePoints(store)
+        // Only the ends of the segments matter here; real ones would take too long.
+        var view = store.view.withLock { $0 }
+        view.start.index = log.lastIndex
+        view.spans = []
+        for number in 2...700 as ClosedRange<UInt64> {
+            let last = LogIndex(4 * number)
+            view.spans.append(GroupView.Span(first: last - 3, last: last, firstOffset: 0))
+            try states.write([1], at: last)
+            try states.thinOut(in: view)
+        }
+        let left = try states.indexes().reversed().map { $0.rawValue / 4 }
+        #expect(left.count <= 129)
+        #expect(left.first == 1 && left.last == 700)
+        let widest = try #require(zip(left.dropFirst(), left).map(-).max())
+        #expect(widest <= 12)
     }
 
     @Test func `a term of which everything is forgotten gives way to the next one`() throws {
