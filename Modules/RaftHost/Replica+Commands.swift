@@ -183,6 +183,8 @@ extension RaftManager {
     private func forgetNext() {
         while let first = forgetting.first, first.isStopped { forgetting.removeFirst() }
         guard let replica = forgetting.first else { return }
+        // This turn knows nothing of what is forgotten or saved from now on: that needs another.
+        replica.isForgetting = false
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         let loop = eventLoop
         replica.directory.trim(
@@ -193,7 +195,6 @@ extension RaftManager {
             loop.execute {
                 let manager = bound.value
                 let replica = manager.forgetting.removeFirst()
-                replica.isForgetting = false
                 // An idle log must know where it begins.
                 if case .success = result { replica.log.adoptBeginning() }
                 manager.forgetNext()

@@ -156,6 +156,8 @@ public final class Replica {
         isResting = true
         restCount += 1
         core.releaseSpareMemory()
+        // Otherwise they would stay until the next entry is applied, outside of any budget.
+        log.releaseFetched()
     }
 
     /// Takes up what happened while it rested; for the manager's table alone.

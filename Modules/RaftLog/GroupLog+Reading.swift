@@ -191,9 +191,14 @@ extension GroupLog: LogStorage {
         guard first.index > start.index, last.index <= end.index,
             terms.term(at: first.index) == first.term, terms.term(at: last.index) == last.term
         else { return }
+        // Whoever has asked for these is through with the ones before them.
+        fetched.removeAll { $0.last + 1 == first.index }
         if fetched.count >= FetchedRange.countMax { fetched.removeFirst() }
         fetched.append(FetchedRange(entries: entries, first: first.index, last: last.index))
     }
+
+    /// Lets go of the entries that were read from disk; they are read again if they are wanted.
+    public func releaseFetched() { fetched = [] }
 
     /// Has the state machine pass over lost entries that nobody has any more.
     ///

@@ -144,6 +144,35 @@ import Testing
         #expect(cluster.hosts.allSatisfy { $0.failure == nil })
     }
 
+    @Test func `records that are forgotten while older files are being removed go, too`() throws {
+        let (cluster, leader) = try started(isCleaned: false)
+        let replica = try #require(cluster.replica(leader))
+        let machine = try #require(leader.machines[1001])
+        for offset in [10, 30] as [Offset] {
+            machine.firstOffset = offset
+            replica.forgetRecords()
+        }
+        cluster.settle()
+        #expect(replica.log.entriesStartOffset == 30)
+    }
+
+    @Test func `an idle leader keeps none of the old entries that it has read for others`() throws {
+        let (cluster, leader) = try started(isCleaned: false)
+        let log = try #require(cluster.replica(leader)).log
+        func keptCount() -> Int {
+            (1...log.lastIndex.rawValue).map { LogIndex($0) }.count { index in
+                !log.isInMemory(index) && (try? log.entry(at: index)) != nil
+            }
+        }
+        #expect(!log.isInMemory(20))
+        let newcomer = try join(cluster, leader)
+        #expect(hasAll(cluster, newcomer, of: leader))
+        // A message has room for two entries at most: only those of the last one may be left.
+        #expect(keptCount() <= 2)
+        _ = cluster.run(ticks: 30) { false }
+        #expect(keptCount() == 0)
+    }
+
     @Test func `pieces that got lost are asked for again, and the log stays until then`() throws {
         let (cluster, leader) = try started()
         var count = 0

@@ -319,6 +319,7 @@ final class RecordingStateMachine: StateMachine {
     var wantsPayloadAtRecovery = true
     var keepsRecords = false
     var endsOldSegments = false
+    var firstOffset: Offset = 0
     var firstNeededEntry: LogIndex?
     var holdsClientRecords: Bool { true }
     private(set) var applied: [(index: LogIndex, offset: Offset, text: String)] = []
