@@ -34,6 +34,16 @@ public enum Terminal {
         return true
     }
 
+    /// Writes what a verb was asked for; false if nobody reads any more, as after `| head`.
+    ///
+    /// That is no failure. No signal ends the verb then: NIO ignores SIGPIPE from its first socket.
+    public static func deliver(_ bytes: [UInt8], to descriptor: Int32) throws(ToolFailure) -> Bool {
+        if write(bytes, to: descriptor) { return true }
+        let code = errno
+        if code == EPIPE { return false }
+        throw ToolFailure(.refused, "cannot write: \(String(cString: strerror(code)))")
+    }
+
     /// Writes text to a descriptor.
     public static func write(_ text: String, to descriptor: Int32) {
         write(Array(text.utf8), to: descriptor)

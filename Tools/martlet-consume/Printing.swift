@@ -114,9 +114,10 @@ final class Printing: Sendable {
             guard !state.isDone else { return (Waiter?.none, (any Error)?.none) }
             take(event, &state)
             // Under the lock, so that nobody learns of the end before it is printed.
-            if !Terminal.write(state.output, to: STDOUT_FILENO) {
-                let reason = String(cString: strerror(errno))
-                state.failure = ToolFailure(.refused, "cannot write: \(reason)")
+            do {
+                if try !Terminal.deliver(state.output, to: STDOUT_FILENO) { state.isDone = true }
+            } catch {
+                state.failure = error
                 state.isDone = true
             }
             state.output.removeAll(keepingCapacity: true)
