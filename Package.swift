@@ -117,12 +117,10 @@ let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swi
 let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
-let lifecycle = Target.Dependency.product(
-    name: "ServiceLifecycle",
-    package: "swift-service-lifecycle"
-)
+let lifecyclePackage = "swift-service-lifecycle"
+let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: lifecyclePackage)
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
-let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
+let signals: Target.Dependency = .product(name: "UnixSignals", package: lifecyclePackage)
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 let modules: [Target] = [
@@ -458,19 +456,28 @@ let fuzzer: [Target] = [
     ),
 ]
 
-/// Everything, or what `MARTLET_ONLY=RaftLogTests,RaftHostTests` needs: for work on a few modules,
-/// whose tests then build in a fraction of the time.
+/// Everything, or what `MARTLET_ONLY=RaftLogTests,RaftHostTests` needs, which builds much faster.
+///
+/// Each target also gets its indirect dependencies as direct ones. Without that SwiftPM would not
+/// compile it again when a type there changes its size, and the old code would crash.
 func wanted(_ targets: [Target]) -> [Target] {
-    guard let names = Context.environment["MARTLET_ONLY"] else { return targets }
-    var wanted = Set(names.split(separator: ",").map(String.init))
-    var count = 0
-    while count < wanted.count {
-        count = wanted.count
-        for target in targets where wanted.contains(target.name) {
-            for case .byNameItem(let name, _) in target.dependencies { wanted.insert(name) }
-        }
+    var direct: [String: Set<String>] = [:]
+    for target in targets {
+        var own: Set<String> = []
+        for case .byNameItem(let name, _) in target.dependencies { own.insert(name) }
+        direct[target.name] = own
     }
-    return targets.filter { wanted.contains($0.name) }
+    func withAllBelow(_ names: Set<String>) -> Set<String> {
+        let more = names.union(names.flatMap { direct[$0, default: []] })
+        return more == names ? names : withAllBelow(more)
+    }
+    for target in targets {
+        let own = direct[target.name, default: []]
+        target.dependencies += withAllBelow(own).subtracting(own).sorted().map { .target(name: $0) }
+    }
+    guard let only = Context.environment["MARTLET_ONLY"] else { return targets }
+    let needed = withAllBelow(Set(only.split(separator: ",").map(String.init)))
+    return targets.filter { needed.contains($0.name) }
 }
 
 let package = Package(

@@ -306,12 +306,12 @@ private struct Manifest: Decodable {
         enum CodingKeys: String, CodingKey {
             case byName
             case product
-            case target
         }
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.container(keyedBy: CodingKeys.self)
-            for key in [CodingKeys.byName, .product, .target] where container.contains(key) {
+            // Those of the kind "target" are indirect ones, which the manifest adds by itself.
+            for key in [CodingKeys.byName, .product] where container.contains(key) {
                 var values = try container.nestedUnkeyedContainer(forKey: key)
                 name = try values.decode(String.self)
                 return
