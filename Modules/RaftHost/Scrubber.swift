@@ -134,7 +134,8 @@ final class Scrubber {
     /// Whether the pass lags behind its time.
     private func isDue(_ pass: Pass) -> Bool {
         let elapsed = Double(manager.ticks - pass.firstTick) / Double(periodTicks)
-        return Double(pass.bytesRead) <= elapsed * Double(pass.bytesTotal)
+        // The logs may have grown to many times what they were when the pass began.
+        return elapsed >= 1 || Double(pass.bytesRead) <= elapsed * Double(pass.bytesTotal)
     }
 
     // MARK: Reading

@@ -87,9 +87,12 @@ extension LogDirectory {
         _ bytesMax: Int
     ) throws(RaftLogError) -> ScrubbedSlice {
         let reader = scrubReader(store)
-        if let base = reader.view.base, place.base != nil || place.index == 0 {
+        if let base = reader.view.base, place.base == base.mark || place.index == 0 {
             return try slice(base, reader, from: place, bytesMax)
         }
+        // A base that has taken the place of the one that was being read is left to the next pass:
+        // it may be replaced faster than it can be read.
+        let place = place.base == nil ? place : ScrubPlace(before: 0)
         var scrub = SegmentScrub(reader, from: place, bytesMax: bytesMax)
         var end = SegmentScrub.End.doubt
         do throws(RaftLogError) { end = try scrub.run(through: last) } catch {

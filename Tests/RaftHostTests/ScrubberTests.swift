@@ -101,6 +101,26 @@ import Testing
         #expect(manager.ticks >= first + 600)
     }
 
+    @Test func `a pass ends in time although the logs have grown since it began`() throws {
+        let cluster = try cluster(hosts: 1, 0)
+        try cluster.startGroup(1002)
+        let host = cluster.hosts[0]
+        #expect(cluster.run { cluster.replica(host, 1002)?.commit ?? 0 > 0 })
+        host.manager?.startScrubbing(every: .seconds(10))
+        #expect(!cluster.run(ticks: 3) { host.registry.value(.scrubLastPass) ?? 0 > 1e9 })
+        var done = 0
+        for group in [1001, 1002] as [RaftGroupID] {
+            for _ in 0..<10 {
+                let text = String(repeating: "x", count: 1000)
+                cluster.replica(host, group)?.propose(batch(text), .committed) {
+                    if case .done = $0 { done += 1 }
+                }
+            }
+        }
+        #expect(cluster.run { done == 20 })
+        #expect(cluster.run(ticks: 120) { host.registry.value(.scrubLastPass) ?? 0 > 1e9 })
+    }
+
     @Test func `whoever asks learns how far it is and what was found`() throws {
         let cluster = try cluster()
         let host = cluster.hosts[1]

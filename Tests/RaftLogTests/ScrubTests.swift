@@ -105,6 +105,25 @@ import Testing
         }
     }
 
+    @Test func `a log that is cleaned faster than it is read comes to an end`() throws {
+        let harness = try CleaningTests.fill()
+        let log = try #require(harness.groups[1001])
+        let last = log.lastIndex
+        var place: ScrubPlace? = ScrubPlace(before: 0)
+        for round in 0..<5 {
+            guard let next = place else { break }
+            try harness.fillKeyed(segments: 1, from: 5 + round, log)
+            _ = try #require(try harness.clean())
+            let done = Box<Result<ScrubbedSlice, RaftLogError>>()
+            harness.directory.scrub(1001, from: next, through: last, bytesMax: 200) { done.set($0) }
+            harness.run()
+            let slice = try #require(done.value).get()
+            #expect(slice.finding == nil)
+            place = slice.next
+        }
+        #expect(place == nil)
+    }
+
     @Test func `a long batch is read in parts`() throws {
         let harness = try Harness()
         let log = try harness.create(1001)
