@@ -67,6 +67,9 @@ final class GroupBases: @unchecked Sendable {
         return true
     }
 
+    /// Whether a new base is being made.
+    var isBeingChanged: Bool { isChanging.load(ordering: .relaxed) }
+
     /// Lets others make one.
     func endChange() { isChanging.store(false, ordering: .releasing) }
 

@@ -43,7 +43,8 @@ extension LogDirectory {
             let bytes = files.encoded(state(), at: LogPoint(after: row), cluster)
             try reading { () throws(DiskError) in
                 try files.write(bytes, at: row.index)
-                if endsSegment { try files.thinOut(in: reader.view) }
+                // A base that is being made is worthless without the state at its end.
+                if endsSegment, !store.bases.isBeingChanged { try files.thinOut(in: reader.view) }
                 try files.recent.remove(before: row.index)
             }
             return bytes.count

@@ -127,6 +127,37 @@ import Testing
         #expect(widest <= 12)
     }
 
+    @Test func `the state up to which a log is being cleaned is not thinned out`() throws {
+        /// Has a state saved while the cleaning is under way.
+        final class Interrupting: LogCleaner {
+            let save: @Sendable () -> Void
+            init(save: @escaping @Sendable () -> Void) { self.save = save }
+            func scan(_ row: EntryRow, _ batch: [UInt8]) -> Bool {
+                save()
+                return true
+            }
+            func clean(_ row: EntryRow, _ batch: [UInt8]) -> CleanedBatch { .whole }
+        }
+        let harness = try Harness()
+        let log = try harness.create(1001, isAlone: true)
+        try harness.fillKeyed(segments: 2, log)
+        let (place, directory) = (log.lastIndex, harness.directory)
+        let state = { @Sendable in [1] as [UInt8] }
+        for _ in 3...128 {
+            let end = try Self.command(harness, log, .endSegment(time: 7))
+            directory.saveState(1001, after: end, state) { _ in }
+        }
+        // With this one there are too many, and the second is missed least.
+        let end = try Self.command(harness, log, .endSegment(time: 7))
+        let cleaner = Interrupting { directory.saveState(1001, after: end, state) { _ in } }
+        let done = Box<Result<CleaningReport?, RaftLogError>>()
+        directory.clean(1001, upTo: place, by: cleaner) { done.set($0) }
+        harness.run()
+        #expect(try #require(done.value).get() != nil)
+        log.adoptBeginning()
+        #expect(log.firstIndex == place + 1)
+    }
+
     @Test func `a term of which everything is forgotten gives way to the next one`() throws {
         let harness = try Harness()
         let log = try Self.fill(harness, segments: 2)
