@@ -144,6 +144,7 @@ public struct DaemonRunner: Sendable {
         var failed: DaemonFailure?
         var isStopping = false
         var isReloading = false
+        var isReloadWanted = false
         var wait: Task<Void, Never>?
         defer { wait?.cancel() }
         for await event in control.events {
@@ -171,12 +172,15 @@ public struct DaemonRunner: Sendable {
                 wait?.cancel()
                 await group.triggerGracefulShutdown()
             case .reload:
+                // The reload that is under way may have read the files before they were changed.
+                isReloadWanted = isReloading
                 if isStopping || isReloading { continue }
                 isReloading = true
                 beginReload()
             case .reloaded(let result):
-                isReloading = false
                 endReload(result, supervisor)
+                (isReloading, isReloadWanted) = (isReloadWanted && !isStopping, false)
+                if isReloading { beginReload() }
             case .deadline:
                 LogLines.stopTookTooLong(name, logger)
                 return failed?.status ?? .failure

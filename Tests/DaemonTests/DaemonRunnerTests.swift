@@ -240,6 +240,23 @@ import Testing
         #expect(ready > reloading)
     }
 
+    @Test func `whoever asks during a reload gets one more after it`() async {
+        let (gate, open) = AsyncStream.makeStream(of: Void.self)
+        var runner = recorder.runner([recorder.service("log")])
+        runner.reload = {
+            for await _ in gate { break }
+            return "log_level"
+        }
+        let work = Task { [runner] in await runner.run() }
+        await recorder.wait(for: "notice: testd is ready")
+        for _ in 0..<3 { runner.control.reload() }
+        open.finish()
+        await recorder.wait(for: "notice: settings reloaded: log_level")
+        runner.control.stop(reason: "SIGTERM")
+        #expect(await work.value == .success)
+        #expect(recorder.story.count { $0 == "RELOADING=1" } == 2)
+    }
+
     @Test func `a refused reload is READY again and says so in the status`() async {
         struct Bad: Error, CustomStringConvertible { let description = "b.yaml:3: unknown key" }
         var runner = recorder.runner([recorder.service("log")])
