@@ -131,17 +131,18 @@ extension BrokerStateFile {
                     && ($0.refusedLog != nil || ($0.acceptance ?? 0) != log.acceptance)
             }
         }
-        guard isNews else { return }
-        try await change { state in
-            for log in logs {
-                state.change(log.id) {
-                    ($0.refusedLog, $0.isMarked, $0.acceptance) = (nil, nil, log.acceptance)
+        if isNews {
+            try await change { state in
+                for log in logs {
+                    state.change(log.id) {
+                        ($0.refusedLog, $0.isMarked, $0.acceptance) = (nil, nil, log.acceptance)
+                    }
                 }
             }
         }
-        // Only now: a copy without its mark is taken for another one.
-        for directory in known
-        where directory.isMarked == true && logs.contains(where: { $0.id == directory.place.id }) {
+        // Only now: a copy without its mark is taken for another one. And each time: with a mark
+        // that was left behind, this copy would be taken for the next one that is refused.
+        for directory in known where logs.contains(where: { $0.id == directory.place.id }) {
             try? files.remove("\(directory.place.path)/\(Self.mark)")
         }
     }

@@ -237,5 +237,9 @@ import Testing
         try await state.refused([old])
         try await state.admitted([log])
         #expect(try files.list("/copy").isEmpty)
+        // The process may end before the mark is gone.
+        try files.replace("refused", in: "/copy", with: [])
+        try await start(with: [log]).0.admitted([log])
+        #expect(try files.list("/copy").isEmpty)
     }
 }
