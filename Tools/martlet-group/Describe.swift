@@ -95,8 +95,7 @@ struct Describe: ToolCommand {
         if !group.protocolName.isEmpty { print("assignor     \(printable(group.protocolName))") }
         if let epoch = group.epoch { print("epoch        \(epoch)") }
         print("coordinator  \(group.coordinator)")
-        let lag = report.lag.map { Words.grouped(Int(clamping: $0)) }
-        print("lag          \(lag ?? "-")")
+        print("lag          \(GroupReport.lagText(of: report.partitions))")
         if !group.members.isEmpty {
             var table = TextTable(
                 ["member", "client", "host", "partitions", "lag"],
@@ -168,6 +167,15 @@ struct GroupReport {
     /// The records that one member has still to read, as far as known; nil if nothing is.
     func lag(of member: GroupMember) -> Int64? {
         Self.sum(partitions.filter { $0.member?.id == member.id })
+    }
+
+    /// The lag of some partitions together, and whether that is all of it.
+    static func lagText(of partitions: [Partition]) -> String {
+        guard let lag = sum(partitions) else { return "-" }
+        let text = Words.grouped(Int(clamping: lag))
+        let silent = partitions.count { $0.committed != nil && $0.lag == nil }
+        guard silent > 0 else { return text }
+        return "\(text) or more: no answer from \(Words.count(silent, "partition"))"
     }
 
     private static func sum(_ partitions: [Partition]) -> Int64? {
