@@ -105,17 +105,7 @@ import Testing
     private static func configuration(
         _ controllers: [InterBrokerTarget]
     ) -> ControllerLink.Configuration {
-        var configuration = ControllerLink.Configuration(
-            broker: 1,
-            controllers: controllers,
-            registration: RegisterBrokerRequest(
-                clientHost: "b1",
-                clientPort: 9092,
-                peerAddress: "b1:9192",
-                directoryID: DirectoryID(UniqueID(high: 1, low: 1)),
-                session: SessionID(UniqueID(high: 2, low: 2))
-            )
-        )
+        var configuration = ControllerLink.Configuration.ofFirstBroker(controllers)
         configuration.retryInterval = .milliseconds(1)
         return configuration
     }

@@ -64,17 +64,7 @@ import Testing
         )
         var random = SystemRandomNumberGenerator()
         let gate = OrderGate(key: OrderKey(using: &random), newest: 1, store: state)
-        var configuration = ControllerLink.Configuration(
-            broker: 1,
-            controllers: [InterBrokerTarget(id: 1, address: "c1:9190")],
-            registration: RegisterBrokerRequest(
-                clientHost: "b1",
-                clientPort: 9092,
-                peerAddress: "b1:9192",
-                directoryID: DirectoryID(UniqueID(high: 1, low: 1)),
-                session: SessionID(UniqueID(high: 2, low: 2))
-            )
-        )
+        var configuration = ControllerLink.Configuration.ofFirstBroker()
         configuration.heartbeatInterval = .milliseconds(5)
         configuration.orders = gate
         let leader = Leader()

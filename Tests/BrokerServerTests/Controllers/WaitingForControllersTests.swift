@@ -65,17 +65,7 @@ import Testing
             executor: executor
         )
         try await state.save(TestController.cluster)
-        var configuration = ControllerLink.Configuration(
-            broker: 1,
-            controllers: [InterBrokerTarget(id: 1, address: "c1:9190")],
-            registration: RegisterBrokerRequest(
-                clientHost: "b1",
-                clientPort: 9092,
-                peerAddress: "b1:9192",
-                directoryID: DirectoryID(UniqueID(high: 1, low: 1)),
-                session: SessionID(UniqueID(high: 2, low: 2))
-            )
-        )
+        var configuration = ControllerLink.Configuration.ofFirstBroker()
         configuration.retryInterval = .milliseconds(1)
         let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
             controller
