@@ -198,6 +198,18 @@ for port in "9092 client" "9192 peer" "9644 http"; do
     systemctl reset-failed
 done
 
+section "an address that comes late"
+sed -i 's/^  http: .*/  http: 192.0.2.1:9644/' $broker
+systemctl start --no-block brokerd
+wait_for 60 '[ "$(p NRestarts brokerd)" -gt 31 ] || [ "$(p ActiveState brokerd)" = failed ]'
+ip address add 192.0.2.1/32 dev lo
+wait_for 10 '[ "$(p ActiveState brokerd)" = active ]'
+eq "systemd has not given up" "$(p ActiveState brokerd)" active
+systemctl stop brokerd
+systemctl reset-failed
+ip address del 192.0.2.1/32 dev lo
+cp /tmp/good.yaml $broker
+
 section "a broker without controllers"
 t "brokerd starts" systemctl start brokerd
 wait_for 3 '[[ "$(p StatusText brokerd)" == *controller* ]]'
