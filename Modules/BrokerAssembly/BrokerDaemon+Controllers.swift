@@ -122,11 +122,12 @@ extension BrokerDaemon {
 
     /// Waits a short while for the controllers to say whether this broker belongs to the cluster.
     ///
-    /// So no daemon calls itself ready under another broker's number. Without controllers a broker
-    /// serves what it has.
-    func waitForAdmission(_ link: ControllerLink) async throws {
+    /// So no daemon calls itself ready under another broker's number, or serves a replica that was
+    /// given up while it was away. Without controllers a broker serves what it has.
+    func waitForAdmission(_ link: ControllerLink, of broker: BrokerReference) async throws {
         let end = ContinuousClock.now + Self.admissionMax
-        while link.admission != .member, !link.isAlone, .now < end {
+        while !link.isAlone, .now < end {
+            if link.admission == .member, await broker.hasHeardMetadata { return }
             if case .rejected(let refusal) = link.admission, refusal.endsDaemon {
                 throw DaemonFailure(status: .config, reason: refusal.message)
             }

@@ -191,7 +191,7 @@ public final class BrokerDaemon: Sendable {
     /// Opens the listeners for Kafka clients.
     public func serveClients() async throws {
         let parts = try recovered.get()
-        try await waitForAdmission(parts.link)
+        try await waitForAdmission(parts.link, of: parts.broker)
         try await parts.broker.all { $0.startTicking() }
         try await listen(for: parts.broker)
         // READY carries the status, so it must not be that of the recovery.

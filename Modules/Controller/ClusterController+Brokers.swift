@@ -329,13 +329,6 @@ extension ClusterController {
     }
 }
 
-extension BrokerRun {
-    /// The present session of a broker.
-    init(_ broker: BrokerInfo) {
-        self.init(broker: broker.id, registrationEpoch: broker.registrationEpoch)
-    }
-}
-
 extension ReplicaReference {
     init(_ hosted: HostedReplica) { self.init(group: hosted.group, node: hosted.node) }
 }

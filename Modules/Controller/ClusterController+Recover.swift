@@ -27,10 +27,17 @@ extension ClusterController {
                 message: "This server does not host this topic-partition."
             )
         }
-        let copies = await survey(info, leaderState)
-        guard request.recovers else { return RecoverPartitionResponse(copies: copies) }
+        let asked = store.metadata
+        let answers = await survey(info, leaderState)
+        let copies = answers.filter {
+            info.replica($0.node)?.isStarted == true && !Self.isOnlyLearner($0, info)
+        }
         do throws(RequestFailure) {
-            try await recover(info, copies, leaderState)
+            if let offset = request.emptyAt {
+                try await empty(info, in: asked, answers, at: offset, leaderState)
+            } else if request.recovers {
+                try await recover(info, copies, leaderState)
+            }
             return RecoverPartitionResponse(copies: copies)
         } catch {
             return RecoverPartitionResponse(
@@ -41,10 +48,10 @@ extension ClusterController {
         }
     }
 
-    /// Asks all brokers with a started replica what it holds, at the same time.
+    /// Asks all brokers with a replica what it holds, at the same time.
     private func survey(_ info: PartitionInfo, _ leaderState: LeaderState) async -> [PartitionCopy]
     {
-        let nodes = info.replicas.filter(\.isStarted).map(\.node)
+        let nodes = info.replicas.map(\.node)
         return await withTaskGroup(of: PartitionCopy.self) { group in
             for node in nodes {
                 guard let broker = store.metadata.broker(node.broker),
@@ -69,7 +76,7 @@ extension ClusterController {
             for await answer in group { answers.append(answer) }
             return nodes.map { node in
                 answers.first { $0.node == node } ?? PartitionCopy(node: node)
-            }.filter { !Self.isOnlyLearner($0, info) }
+            }
         }
     }
 
@@ -133,6 +140,39 @@ extension ClusterController {
             throw RequestFailure(.requestTimedOut, "broker \(broker.id) did not go on: \(error)")
         }
         LogLines.partitionRecovered(best, of: info, logger)
+    }
+
+    /// Lets a partition begin again without records, unless a copy of it may still be used.
+    ///
+    /// - Parameter metadata: as they were before the brokers were asked for the `copies`.
+    private func empty(
+        _ info: PartitionInfo,
+        in metadata: ClusterMetadata,
+        _ copies: [PartitionCopy],
+        at offset: Offset,
+        _ leaderState: LeaderState
+    ) async throws(RequestFailure) {
+        for replica in info.replicas {
+            let copy = copies.first { $0.node == replica.node }
+            if let hope = LostPartition.hope(for: replica, copy, in: metadata) {
+                throw RequestFailure(.invalidRequest, hope)
+            }
+        }
+        let known = max(
+            leaderState.leaders.leader(of: info.group)?.term ?? 0,
+            info.origin?.term ?? 0
+        )
+        let term = LostPartition.term(after: known, at: clock.unixMilliseconds)
+        guard StartPartitionRaftGroupRequest.Origin(offset: offset, term: term).isPossible else {
+            throw RequestFailure(.invalidRequest, "no partition can begin at offset \(offset)")
+        }
+        let emptying = PartitionEmptying(
+            of: info,
+            in: metadata,
+            brokers: try LostPartition.brokers(for: info, in: metadata),
+            origin: PartitionOrigin(offset: offset, term: term)
+        )
+        try await commitForTopic(.emptyPartition(emptying))
     }
 
     /// Lets another daemon take the number of a broker that will not come back.

@@ -320,6 +320,10 @@ public actor ClusterController {
             if let partition = metadata.partition(lost.group) {
                 LogLines.replicaReplaced(lost.node, by: node, of: partition, logger)
             }
+        case .partitionEmptied(let group):
+            if let partition = metadata.partition(group) {
+                LogLines.partitionEmptied(partition, logger)
+            }
         case .replicasRemoved, .replicasPurged: break
         default: return
         }

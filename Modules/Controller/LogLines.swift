@@ -84,7 +84,7 @@ enum LogLines {
             Broker \(replica.node.broker) does not run its replica of \(partition) (Raft group \
             \(replica.group)), which was started before: its data directory has lost it. If the \
             partition has no leader, martlet topic recover \(partition) goes on from the best \
-            copy; if none is left, delete the topic and create it again
+            copy; if none is left, --empty lets it begin again without records
             """,
             metadata: group(replica.group)
         )
@@ -354,6 +354,17 @@ enum LogLines {
             has asked. Records from offset \(end) on that only the other copies had are lost
             """,
             metadata: group(info.group, id(.partitionRecovered))
+        )
+    }
+
+    static func partitionEmptied(_ partition: HostedPartition, _ logger: Logger) {
+        logger.warning(
+            """
+            Partition \(partition.topicPartition) begins again at offset \
+            \(partition.info.origin?.offset ?? 0), as an operator has asked. All its records \
+            are lost
+            """,
+            metadata: fields(partition, .partitionRecovered)
         )
     }
 

@@ -175,6 +175,7 @@ struct ReconcilePlan: Equatable {
         let members = replicas.map { member in
             (node: member.node, address: metadata.broker(member.broker)?.peerAddress ?? "")
         }
+        let origin = replica.joins ? nil : info.origin
         return ReplicaOrder(
             replica: ReplicaReference(group: info.group, node: replica.node),
             target: InterBrokerTarget(id: broker.id.rawValue, address: broker.peerAddress),
@@ -185,7 +186,8 @@ struct ReconcilePlan: Equatable {
                 partitionID: info.partition,
                 nodeMembers: StartPartitionRaftGroupRequest.nodeMembers(members),
                 join: replica.joins,
-                directoryID: replica.directoryID
+                directoryID: replica.directoryID,
+                origin: origin.map { .init(offset: $0.offset, term: $0.term) }
             )
         )
     }

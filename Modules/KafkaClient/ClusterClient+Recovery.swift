@@ -66,6 +66,21 @@ extension ClusterClient {
         return try await elect(request)
     }
 
+    /// Lets a partition whose copies are all lost begin again at an offset, without records.
+    ///
+    /// - Throws: `refused` while any copy may still be used.
+    public func empty(_ partition: PartitionName, at offset: Int64) async throws(KafkaClientError) {
+        var topic = ElectLeadersRequest.TopicPartitions()
+        topic.topic = partition.topic
+        topic.partitions = [partition.partition]
+        var request = ElectLeadersRequest()
+        // Martlet's own type, which older releases refuse.
+        request.electionType = 100
+        request.topicPartitions = [topic]
+        request.firstOffset = offset
+        if let failure = try await elect(request).first { throw failure.error }
+    }
+
     /// Asks for leaders; gives the error of each partition that got none.
     func elect(
         _ request: ElectLeadersRequest

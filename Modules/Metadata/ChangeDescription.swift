@@ -123,6 +123,13 @@ extension MetadataCommand {
             let target = move.brokers.map { "to brokers \(Self.list($0.map(\.description)))" }
             text = "Moved partition \(name) \(target ?? "back to where it was")"
             return (.clusterChanged, .alter, .topic(partition.topic.text), text)
+        case .emptyPartition(let emptying):
+            guard let partition = metadata.partition(emptying.group) else { return nil }
+            text = """
+                Gave up all records of partition \(partition.topicPartition), which begins again \
+                at offset \(emptying.origin.offset)
+                """
+            return (.clusterChanged, .alter, .topic(partition.topic.text), text)
         case .placeController(let placement):
             text = "Added controller \(placement.id) at \(placement.address)"
         case .removeController(let id): text = "Removed controller \(id)"

@@ -36,6 +36,7 @@ extension ClusterMetadata {
         case .reassignPartition(let move): return reassign(move)
         case .replaceReplicas(let references): return replace(references)
         case .membersChanged(let members): return settle(members)
+        case .emptyPartition(let emptying): return empty(emptying)
         case .allocateProducerIDs(let count): return allocateProducerIDs(count)
         case .changeBrokerConfigs(let delta): return change(delta)
         case .changeClientQuota(let delta): return change(delta)

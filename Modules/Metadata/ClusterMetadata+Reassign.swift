@@ -63,6 +63,40 @@ extension ClusterMetadata {
         return effects
     }
 
+    /// Puts new founders in the place of all replicas.
+    ///
+    /// The group keeps its id. The old replicas cannot talk to the new ones, whose node ids they do
+    /// not know, and are deleted like all that were removed.
+    mutating func empty(_ emptying: PartitionEmptying) -> [Effect] {
+        guard let place = place(of: emptying.group) else {
+            return [.refused(.unknownGroup(emptying.group))]
+        }
+        var info = topics[place.topic].partitions[place.partition]
+        let lost = info.replicas
+        guard lost.map(\.node) == emptying.lost else {
+            return [.refused(.replicasDiffer(info.group))]
+        }
+        for run in emptying.runs where broker(run.broker).map({ BrokerRun($0) }) != run {
+            return [.refused(.staleBrokerRun(run.broker))]
+        }
+        if let refusal = refusal(of: [emptying.brokers]) { return [.refused(refusal)] }
+        var chooser = DirectoryChooser(self)
+        let incarnation = info.nextIncarnation
+        info.replicas = emptying.brokers.compactMap { broker($0) }.map { broker in
+            ReplicaInfo(
+                node: NodeID(broker: broker.id, incarnation: incarnation),
+                directoryID: chooser.next(on: broker)
+            )
+        }
+        info.nextIncarnation += 1
+        info.reassignment = nil
+        info.origin = emptying.origin
+        set(info, at: place)
+        let kept = lost.filter { broker($0.broker)?.has($0.directoryID) == true }
+        addTombstone(kept.map(\.node), of: info, topics[place.topic])
+        return [.partitionEmptied(info.group)]
+    }
+
     /// How many reassignments can go on at the moment.
     ///
     /// The others wait for a broker or for lost data, perhaps for ever. They copy nothing, so they

@@ -56,6 +56,8 @@ public enum Effect: Equatable, Sendable {
     case replicaReplaced(ReplicaReference, by: NodeID)
     /// These replicas were removed from their groups.
     case replicasRemoved([ReplicaReference])
+    /// A partition has given up all its replicas, and begins again without records.
+    case partitionEmptied(RaftGroupID)
     /// The data of all removed replicas of a group are deleted, and so is its tombstone.
     case tombstoneRemoved(RaftGroupID)
     /// These producer ids were allocated.
@@ -112,6 +114,8 @@ public enum MetadataRefusal: Equatable, Sendable, CustomStringConvertible {
     case unknownGroup(RaftGroupID)
     /// The partition has no reassignment that could be cancelled.
     case notReassigned(RaftGroupID)
+    /// The partition has other replicas than those that were found to be lost.
+    case replicasDiffer(RaftGroupID)
     /// The number of producer ids is below 1, or too few are left.
     case invalidProducerIDCount(Int32)
     /// There are as many quotas as there can be.
@@ -153,6 +157,7 @@ public enum MetadataRefusal: Equatable, Sendable, CustomStringConvertible {
         case .partitionCountDiffers(let count): "the topic has \(count) partitions"
         case .unknownGroup(let group): "unknown Raft group \(group)"
         case .notReassigned: "no reassignment is in progress"
+        case .replicasDiffer: "the partition has got other replicas meanwhile"
         case .invalidProducerIDCount(let count): "invalid number of producer ids: \(count)"
         case .tooManyQuotas: "there are \(ClusterMetadata.clientQuotasMax) quotas already"
         case .tooManyConfiguredGroups:

@@ -7,7 +7,7 @@ public enum FeatureLevel {
     /// The first release that knows each level, beginning with level 1; new levels are added at the
     /// end.
     private static let releases = [
-        "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
+        "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.9.3",
     ]
 
     /// From this level on, the logs of partitions contain commands: where a segment ends, and which
@@ -77,6 +77,9 @@ public enum FeatureLevel {
 
     /// From this level on, messages may be delayed, tried again, and become dead letters.
     public static let delays = 9
+
+    /// From this level on, a partition whose copies are all lost can begin again, empty.
+    public static let emptiedPartitions = 10
 
     /// The highest level that this release knows.
     public static var newest: Int { releases.count }

@@ -57,6 +57,8 @@ public enum MetadataCommand: Equatable, Sendable {
     case replaceReplicas([ReplicaReference])
     /// Notes the members that a partition's group has committed.
     case membersChanged(GroupMembers)
+    /// Gives up all replicas of a partition, which begins again without records.
+    case emptyPartition(PartitionEmptying)
     /// Changes settings of all brokers.
     case changeBrokerConfigs(ConfigDelta)
     /// Changes how much clients may ask of each broker.
@@ -80,6 +82,11 @@ public struct BrokerRun: Codable, Equatable, Sendable {
     public init(broker: BrokerID, registrationEpoch: MetadataVersion) {
         self.broker = broker
         self.registrationEpoch = registrationEpoch
+    }
+
+    /// The present session of a broker.
+    public init(_ broker: BrokerInfo) {
+        self.init(broker: broker.id, registrationEpoch: broker.registrationEpoch)
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -240,6 +247,7 @@ extension MetadataCommand {
         case .changeAccessRules: FeatureLevel.accessRules
         case .changeUser: FeatureLevel.users
         case .changeGroupConfigs: FeatureLevel.groupConfigs
+        case .emptyPartition: FeatureLevel.emptiedPartitions
         case .decommissionBroker, .recommissionBroker, .removeBroker: FeatureLevel.decommissions
         case .logReached(let progress):
             progress.directoryID == nil ? FeatureLevel.logAges : FeatureLevel.dataDirectories
@@ -280,6 +288,7 @@ extension MetadataCommand {
         case reassignPartition
         case replaceReplicas
         case membersChanged
+        case emptyPartition
         case changeBrokerConfigs
         case changeClientQuota
         case changeAccessRules
@@ -315,6 +324,7 @@ extension MetadataCommand {
         case .reassignPartition: .reassignPartition
         case .replaceReplicas: .replaceReplicas
         case .membersChanged: .membersChanged
+        case .emptyPartition: .emptyPartition
         case .changeBrokerConfigs: .changeBrokerConfigs
         case .changeClientQuota: .changeClientQuota
         case .changeAccessRules: .changeAccessRules
@@ -380,6 +390,7 @@ extension MetadataCommand: Codable {
         case .reassignPartition: self = .reassignPartition(try body())
         case .replaceReplicas: self = .replaceReplicas(try body())
         case .membersChanged: self = .membersChanged(try body())
+        case .emptyPartition: self = .emptyPartition(try body())
         case .changeBrokerConfigs: self = .changeBrokerConfigs(try body())
         case .changeClientQuota: self = .changeClientQuota(try body())
         case .changeAccessRules: self = .changeAccessRules(try body())
@@ -420,6 +431,7 @@ extension MetadataCommand: Codable {
         case .allocateProducerIDs(let body): try fields.encode(body, forKey: .body)
         case .reassignPartition(let body): try fields.encode(body, forKey: .body)
         case .membersChanged(let body): try fields.encode(body, forKey: .body)
+        case .emptyPartition(let body): try fields.encode(body, forKey: .body)
         case .changeBrokerConfigs(let body): try fields.encode(body, forKey: .body)
         case .changeClientQuota(let body): try fields.encode(body, forKey: .body)
         case .changeAccessRules(let body): try fields.encode(body, forKey: .body)

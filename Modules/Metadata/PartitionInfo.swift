@@ -15,6 +15,8 @@ public struct PartitionInfo: Codable, Equatable, Sendable {
     public var nextIncarnation: UInt32
     /// The reassignment that is in progress, if any.
     public var reassignment: Reassignment?
+    /// Where it has begun again after all its copies were lost; nil if that has never happened.
+    public var origin: PartitionOrigin?
 
     private enum CodingKeys: String, CodingKey {
         case partition
@@ -22,6 +24,7 @@ public struct PartitionInfo: Codable, Equatable, Sendable {
         case replicas
         case nextIncarnation = "next_incarnation"
         case reassignment
+        case origin
     }
 }
 

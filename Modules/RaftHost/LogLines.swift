@@ -195,16 +195,19 @@ enum LogLines {
         let which =
             entry.last == entry.index
             ? "Entry \(entry.index)" : "Each entry from \(entry.index) to \(entry.last)"
-        let outcome =
-            replica.isOnlyCopy
-            ? "there is no other copy: readers get an error there and can go on behind it"
-            : "it is fetched from another replica"
+        let identity = replica.log.identity
+        let lost = """
+            there is no other copy: readers get an error there and can go on behind it. To delete \
+            it and all before it: martlet topic trim \(identity.topicName) --partition \
+            \(identity.partition) --before \(entry.nextOffset)
+            """
+        let outcome = replica.isOnlyCopy ? lost : "it is fetched from another replica"
         var fields = metadata(replica, replica.isOnlyCopy ? .entryLost : .entryDamaged)
         fields["MARTLET_OFFSET"] = "\(entry.baseOffset)"
         logger.error(
             """
             \(which) of Raft group \(replica.id) \
-            (\(replica.log.identity.topicName)-\(replica.log.identity.partition), \(records)) is \
+            (\(identity.topicName)-\(identity.partition), \(records)) is \
             damaged in \(entry.path): \(entry.reason); \(outcome)
             """,
             metadata: fields

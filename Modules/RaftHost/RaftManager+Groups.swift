@@ -151,62 +151,8 @@ extension RaftManager {
         LogLines.damaged(replica, reason, logger)
     }
 
-    /// Starts a group that this daemon does not hold yet.
-    ///
-    /// A durable record of it is written first; `completion` is called on the event loop. With
-    /// `join` the replica waits to be added by the group's leader, otherwise it takes its
-    /// identity's members as the group's first configuration.
-    ///
-    /// - Parameter directory: one of ``directories``; nil for the first one.
-    public func startRaftGroup(
-        _ identity: GroupIdentity,
-        in directory: DirectoryID? = nil,
-        stateMachine: any StateMachine,
-        join: Bool,
-        completion: @escaping (Result<Void, RaftHostError>) -> Void
-    ) {
-        eventLoop.preconditionInEventLoop()
-        guard table[identity.group] == nil else {
-            return completion(.failure(.alreadyRunning(identity.group)))
-        }
-        guard let storage = directory.map({ storage($0) }) ?? storages[0] else {
-            return completion(.failure(.storage("there is no such data directory")))
-        }
-        let bound = NIOLoopBound((self, storage, stateMachine, completion), eventLoop: eventLoop)
-        let loop = eventLoop
-        storage.log.create(identity, join: join) { result in
-            loop.execute {
-                let (manager, storage, stateMachine, completion) = bound.value
-                switch result {
-                case .success:
-                    manager.runCreated(identity, in: storage, stateMachine, completion)
-                case .failure(let error):
-                    completion(.failure(.storage("\(error)")))
-                }
-            }
-        }
-    }
-
-    private func runCreated(
-        _ identity: GroupIdentity,
-        in storage: StorageDirectory,
-        _ stateMachine: any StateMachine,
-        _ completion: (Result<Void, RaftHostError>) -> Void
-    ) {
-        guard table[identity.group] == nil else {
-            return completion(.failure(.alreadyRunning(identity.group)))
-        }
-        do throws(RaftLogError) {
-            let log = try storage.log.newGroupLog(identity.group)
-            start(run(log, stateMachine: stateMachine, applied: 0))
-        } catch {
-            return completion(.failure(.storage("\(error)")))
-        }
-        completion(.success(()))
-    }
-
     /// Makes the replica of a log; nothing moves yet.
-    private func run(
+    func run(
         _ log: GroupLog,
         stateMachine: any StateMachine,
         applied: LogIndex,
@@ -251,7 +197,7 @@ extension RaftManager {
         return replica
     }
 
-    private func start(_ replica: Replica) {
+    func start(_ replica: Replica) {
         replica.stateMachine.configurationChanged(replica.configuration)
         announceTail(of: replica)
         markDirty(replica)

@@ -58,6 +58,7 @@ extension RaftManager {
             // A snapshot stands for them now.
             replica.repairs.entries.removeAll { $0.damage.last < first }
         }
+        if ticks % 10 == 0 { replica.leaveDeletedDamageBehind() }
         let others = replica.members.filter { $0 != replica.nodeID }
         guard !others.isEmpty else { return }
         let count = min(replica.repairs.entries.count, Repairs.requestsMax)

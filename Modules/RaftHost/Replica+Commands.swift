@@ -109,6 +109,7 @@ extension Replica {
         guard log.wantsFirstState, manager.maySendState,
             log.takeWantedState()
         else { return }
+        if repairs.leftBehind == log.firstIndex - 1 { return log.finishRead(of: blankFirstState) }
         manager.snapshotsUnderWay += 1
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
@@ -127,18 +128,21 @@ extension Replica {
     /// Sends a blank state if that at the log's beginning is not whole: the records are.
     private func firstStateFailed(_ error: RaftLogError) {
         guard !isStopped, !isSuspect else { return log.finishRead(of: nil) }
-        guard case .damaged = error,
-            let blank = stateMachine.blankState(
-                after: log.firstIndex - 1,
-                at: log.entriesStartOffset,
-                from: log.logStartOffset
-            )
-        else {
+        guard case .damaged = error, let blank = blankFirstState else {
             log.finishRead(of: nil)
             return readFailed(error)
         }
         LogLines.blankState(of: id, error, manager.logger)
-        log.finishRead(of: log.firstState(blank))
+        log.finishRead(of: blank)
+    }
+
+    /// What can stand for the state at the log's beginning; nil if nothing can.
+    private var blankFirstState: StatePoint? {
+        stateMachine.blankState(
+            after: log.firstIndex - 1,
+            at: log.entriesStartOffset,
+            from: log.logStartOffset
+        ).map { log.firstState($0) }
     }
 }
 
@@ -170,6 +174,7 @@ struct UnsavedEntries {
 extension RaftManager {
     /// Lets a group's files go, as far as they hold nothing that is still wanted.
     func forgetRecords(of replica: Replica) {
+        replica.leaveDeletedDamageBehind()
         let (log, first) = (replica.log, replica.stateMachine.firstOffset)
         let isDue =
             first > log.entriesStartOffset

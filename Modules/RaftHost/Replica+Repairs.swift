@@ -14,12 +14,17 @@ struct Repairs {
         var compacted: [NodeID: LogIndex] = [:]
         /// Ticks until somebody is asked again.
         var ticksLeft = 0
+
+        /// Whether so many others were asked for it often enough.
+        func isHopeless(askedOf others: Int) -> Bool { attempts >= Repairs.roundsMax * others }
     }
 
     /// Those that are to be repaired, in the order in which they were found.
     var entries: [Entry] = []
     /// Those that were told of and that nobody else has: they are not told of again.
-    var told: Set<LogIndex> = []
+    var told: [LogIndex: DamagedEntry] = [:]
+    /// The last damaged entry that was to be left behind; no state is saved there.
+    var leftBehind: LogIndex?
     /// Whether more than single entries cannot be read, and nobody else has them.
     var hidesEntries = false
     /// Whether all records before the log are to be fetched next, not only the damaged ones.
@@ -55,7 +60,7 @@ struct Repairs {
     /// - Parameter others: how many replicas are asked.
     mutating func letOthersPass(first count: Int, askedOf others: Int) {
         guard entries.count > count else { return }
-        let isHopeless = { (entry: Entry) in entry.attempts >= Self.roundsMax * others }
+        let isHopeless = { (entry: Entry) in entry.isHopeless(askedOf: others) }
         let asked = entries.prefix(count)
         entries.removeFirst(count)
         entries.insert(contentsOf: asked.filter { !isHopeless($0) }, at: 0)
@@ -79,7 +84,7 @@ extension Replica {
     /// Whether anything in this replica's log cannot be read, though nobody may have it any more.
     public var lacksEntries: Bool {
         isDamaged || isBaseDamaged || repairs.hidesEntries
-            || repairs.told.contains { $0 >= log.firstIndex }
+            || repairs.told.keys.contains { $0 >= log.firstIndex }
     }
 
     /// Whether the clock of this replica's core stands still in this tick.
@@ -129,7 +134,8 @@ extension Replica {
 
     /// Notes an entry that cannot be read: others are asked for it, if there are any.
     func noteDamage(_ damage: DamagedEntry) {
-        guard !repairs.has(damage.index), !repairs.told.contains(damage.index),
+        guard damage.last >= log.firstIndex, !repairs.has(damage.index),
+            repairs.told[damage.index] == nil,
             repairs.entries.count + repairs.told.count < Repairs.entriesMax
         else { return }
         if manager.damageLines.names(damagedEntryOf: id) {
@@ -137,9 +143,41 @@ extension Replica {
         }
         directory.mark(damage, of: id)
         if isOnlyCopy {
-            repairs.told.insert(damage.index)
+            repairs.told[damage.index] = damage
+            leaveDeletedDamageBehind()
         } else {
             repairs.entries.append(Repairs.Entry(damage: damage))
+        }
+    }
+
+    /// Lets the log begin behind entries that nobody has, once their records are deleted.
+    ///
+    /// Otherwise no other replica could be filled until their whole segment has gone. The files
+    /// stay as they are, so the next start finds the damage and does the same. A replica that lacks
+    /// the beginning gets a blank state.
+    func leaveDeletedDamageBehind() {
+        guard isDamaged || !repairs.told.isEmpty, !isSuspect, !log.hasCleanedRecords else { return }
+        let (first, dispensable) = (stateMachine.firstOffset, lastDispensableEntry)
+        let others = max(1, members.count - 1)
+        let hopeless = repairs.entries.filter { $0.isHopeless(askedOf: others) }.map(\.damage)
+        let deleted = (hopeless + repairs.told.values).filter {
+            $0.nextOffset <= first && $0.last <= dispensable
+        }
+        guard let damage = deleted.max(by: { $0.last < $1.last }), damage.last >= log.firstIndex,
+            damage.last > repairs.leftBehind ?? 0,
+            stateMachine.blankState(after: damage.last, at: damage.nextOffset, from: first) != nil
+        else { return }
+        repairs.leftBehind = damage.last
+        let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
+        let loop = manager.eventLoop
+        directory.hideEntries(of: id, through: damage.last) { _ in
+            loop.execute {
+                let replica = bound.value
+                guard !replica.isStopped, !replica.isSuspect else { return }
+                replica.log.adoptBeginning()
+                replica.node.entriesFetched()
+                replica.manager.markDirty(replica)
+            }
         }
     }
 

@@ -177,6 +177,28 @@ extension LogDirectory {
         }
     }
 
+    /// Lets a group's log begin after an applied entry until the process ends; no file changes.
+    ///
+    /// The group's log hears of it by itself the next time it is used. Nothing happens if the
+    /// running hash after the entry is not known.
+    ///
+    /// - Parameter completion: called on the housekeeper's thread.
+    public func hideEntries(
+        of group: RaftGroupID,
+        through index: LogIndex,
+        completion: @escaping @Sendable (Result<Void, RaftLogError>) -> Void
+    ) {
+        guard let store = writer.store(of: group) else {
+            return completion(.failure(.unknownGroup(group)))
+        }
+        let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Void in
+            let row = try reader.row(at: index)
+            if row.isKnown { store.beginning.publish(start: LogPoint(after: row)) }
+        }
+        let isEnough = { @Sendable (view: GroupView) in view.written.index >= index }
+        read(group, on: writer.background, until: isEnough, body, completion: completion)
+    }
+
     /// Makes a saved state durable, so that the log can begin with it; false if it is not whole.
     func keepState(
         at index: LogIndex,

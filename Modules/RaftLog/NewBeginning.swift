@@ -36,7 +36,12 @@ final class PublishedBeginning: Sendable {
     func publish(_ snapshot: Snapshot? = nil, start: LogPoint, _ base: LogBase? = nil) {
         beginning.withLock { beginning in
             let snapshot = snapshot ?? beginning?.snapshot
-            beginning = NewBeginning(snapshot: snapshot, start: start, base: base)
+            // Two threads publish, and a log's beginning never goes back.
+            if let waiting = beginning, waiting.start.index > start.index {
+                beginning?.snapshot = snapshot
+            } else {
+                beginning = NewBeginning(snapshot: snapshot, start: start, base: base)
+            }
         }
         isNew.store(true, ordering: .releasing)
         Self.count.add(1, ordering: .releasing)

@@ -86,6 +86,43 @@ extension ClusterTests {
             }
         }
 
+        @Test
+        func `a partition whose only disk is lost begins again, and the old one does no harm`()
+            async throws
+        {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("empty", shape) { cluster in
+                try await cluster.fill("e", 3, copies: 1)
+                let broker = cluster.broker(1)
+                func changeDisk(keepingItAs name: String, for other: String) async throws {
+                    #expect(try await broker.stop() == .status(0))
+                    rename(broker.dataDirectory, "\(cluster.directory)/\(name)")
+                    rename("\(cluster.directory)/\(other)", broker.dataDirectory)
+                    try broker.start()
+                    try await broker.waitUntilReady()
+                }
+                func empty() async throws -> CommandResult {
+                    let order = ["recover", "e/0", "--empty", "--first-offset", "70", "--yes"]
+                    return try await runCommand(
+                        Places.product("martlet-topic"),
+                        order + ["--bootstrap", cluster.bootstrap],
+                        in: cluster.directory
+                    )
+                }
+                try await cluster.controllers[0].untilLogged("uses feature level ")
+                #expect(try await empty().exit == .status(1), "its copy is there")
+                try await changeDisk(keepingItAs: "old", for: "none")
+                let emptied = try await empty()
+                try #require(emptied.isSuccess, "\(emptied.report)")
+                try await cluster.produce("e", ["new"])
+                try await changeDisk(keepingItAs: "new", for: "old")
+                #expect(try await cluster.metadata("e").topics[0].partitions[0].leader == -1)
+                try await changeDisk(keepingItAs: "old", for: "new")
+                #expect(try await cluster.read("e", from: 70, count: 1) == ["70 new"])
+            }
+        }
+
         @Test func `records damaged on two of three brokers are given back by the others`()
             async throws
         {

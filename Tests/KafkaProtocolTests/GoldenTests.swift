@@ -198,7 +198,7 @@ private struct GoldenCheck {
         "DescribeClusterResponse.hangingTransactions", "DescribeClusterResponse.waitingDeadLetters",
         "DescribeClusterResponse.isPartial", "DescribeClusterRequest.includeCertificates",
         "DescribeClusterResponse.brokersWithoutListener", "DescribeClusterResponse.daemons",
-        "DescribeChangesResponse.dropped",
+        "DescribeChangesResponse.dropped", "ElectLeadersRequest.firstOffset",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
     ]
 

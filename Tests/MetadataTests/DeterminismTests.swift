@@ -23,6 +23,7 @@ private struct CommandSource {
         case 9: return .replicasStarted(references(metadata))
         case 10: return .replicasPurged(references(metadata))
         case 11, 12: return .reassignPartition(move(metadata))
+        case 13 where broker > 3: return emptying(metadata)
         case 13: return .replaceReplicas(lost(metadata))
         case 14, 15: return .membersChanged(members(metadata))
         case 16, 17: return controllers(metadata)
@@ -198,6 +199,17 @@ private struct CommandSource {
         let group = group(metadata)
         let replicas = metadata.partition(group)?.info.desired ?? []
         return replicas.prefix(1).map { ReplicaReference(group: group, node: $0.node) }
+    }
+
+    private mutating func emptying(_ metadata: ClusterMetadata) -> MetadataCommand {
+        let move = move(metadata)
+        guard let info = metadata.partition(move.group)?.info else {
+            return .reassignPartition(move)
+        }
+        let origin = PartitionOrigin(offset: 7, term: 9)
+        return .emptyPartition(
+            PartitionEmptying(of: info, in: metadata, brokers: move.brokers ?? [], origin: origin)
+        )
     }
 
     /// What the group wants, or a part of it.

@@ -283,6 +283,57 @@ import Testing
         #expect(replica.lacksEntries)
     }
 
+    /// - Parameter isRead: whether a reader finds the damage first, and not the new copy.
+    @Test(arguments: [false, true])
+    func `a new copy is filled once the records that nobody has are deleted`(isRead: Bool) throws {
+        let cluster = HostCluster(hosts: 2)
+        (cluster.keepsRecords, cluster.readsHeadersOnly) = (true, true)
+        try cluster.startGroup(on: 1)
+        let (host, newcomer) = (cluster.hosts[0], cluster.hosts[1])
+        try #require(cluster.waitForLeader() != nil)
+        try produce(10, cluster, host)
+        try killAll(cluster)
+        try damage(host, ".log", at: 2500, count: 10)
+        for one in cluster.hosts { try cluster.start(one) }
+        try #require(cluster.waitForLeader() != nil)
+        let leader = try #require(cluster.replica(host))
+        let machine = try #require(host.machines[1001])
+        machine.hasBlankState = true
+        if isRead { #expect(!canRead(2, cluster, host)) }
+        cluster.startReplica(on: newcomer, members: cluster.hosts, join: true)
+        let change = ConfChange(changes: [ConfChangeSingle(.addLearnerNode, newcomer.node)])
+        leader.proposeConfChange(change) { _ in }
+        func isFilled() -> Bool { leader.progress(of: newcomer.node)?.match == leader.commit }
+        // The damaged record is still wanted.
+        machine.firstOffset = 2
+        leader.forgetRecords()
+        #expect(!cluster.run(ticks: 100, until: isFilled))
+        machine.firstOffset = 3
+        leader.forgetRecords()
+        #expect(cluster.run(ticks: 300, until: isFilled))
+        #expect(cluster.replica(newcomer)?.log.logStartOffset == 3)
+        #expect(cluster.run { !leader.lacksEntries })
+    }
+
+    @Test func `founders that follow a lost log begin at its offset, also after a crash`() throws {
+        let cluster = HostCluster()
+        cluster.keepsRecords = true
+        let beginning = LogBeginning(offset: 500, term: 70, state: [1])
+        for host in cluster.hosts {
+            try cluster.start(host)
+            cluster.startReplica(on: host, members: cluster.hosts, beginning: beginning)
+        }
+        try produce(2, cluster, try #require(cluster.waitForLeader()))
+        try killAll(cluster)
+        for host in cluster.hosts { try cluster.start(host) }
+        let leader = try #require(cluster.waitForLeader())
+        try produce(1, cluster, leader)
+        expectWhole(cluster, 3)
+        let replica = try #require(cluster.replica(leader))
+        #expect(replica.term > 70 && replica.log.logStartOffset == 500)
+        #expect(replica.highWatermark == 503)
+    }
+
     @Test func `the only copy remembers over a start what it has lost`() throws {
         let cluster = HostCluster(hosts: 1)
         cluster.toleratesLoss = true

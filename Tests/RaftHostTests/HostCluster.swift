@@ -211,7 +211,8 @@ final class HostCluster {
         on host: Host,
         members: [Host],
         in directory: DirectoryID? = nil,
-        join: Bool = false
+        join: Bool = false,
+        beginning: LogBeginning? = nil
     ) {
         let machine = RecordingStateMachine(hasSnapshots: snapshotEntries != nil)
         machine.keepsRecords = keepsRecords
@@ -229,7 +230,8 @@ final class HostCluster {
             ),
             in: directory,
             stateMachine: machine,
-            join: join
+            join: join,
+            beginning: beginning
         ) { result in
             if case .failure(let error) = result { host.failure = error }
         }
@@ -392,6 +394,12 @@ final class RecordingStateMachine: StateMachine {
     func captureState() -> @Sendable () -> [UInt8] {
         stateCount += 1
         return { [1, 2, 3] }
+    }
+
+    var hasBlankState = false
+
+    func blankState(after index: LogIndex, at offset: Offset, from first: Offset) -> [UInt8]? {
+        hasBlankState ? [] : nil
     }
 
     func restore(_ snapshot: [UInt8], index: LogIndex) -> Bool {

@@ -159,6 +159,8 @@ extension KafkaClientError {
             "`martlet cluster status` shows what is under way."
         case .refused(.invalidReplicaAssignment, _):
             "`martlet cluster status` shows which brokers there are."
+        case .refused(.corruptMessage, _):
+            "If the broker's journal names damaged records, `martlet topic trim` deletes them."
         case .refused(.voterNotFound, _):
             "`martlet cluster status` shows which controllers there are."
         case .refused(.brokerNotAvailable, _):

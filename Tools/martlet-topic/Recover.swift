@@ -6,7 +6,7 @@ import ToolSupport
 struct Recover: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Restarts partitions that have lost most of their copies for ever.",
+        abstract: "Restarts partitions that have lost most or all copies for ever.",
         usage: "martlet topic recover <topic>[/<n>] ... [<option> ...]",
         discussion: """
             Such a partition has no leader, and never will have one: what is left is no majority. \
@@ -14,21 +14,38 @@ struct Recover: ToolCommand {
             is left go on alone. The others are replaced, and what they hold is deleted should \
             they come back: never use this while a broker is only away. Of a topic without a \
             number, the partitions without a leader are meant.
+
+            If no copy is left, --empty lets a partition begin again without records, at the \
+            highest offset that a consumer group has committed for it. That is refused while a \
+            copy may still be used: first start its brokers with new disks, or decommission them.
             """
     )
 
     @Argument(help: "Topics, or partitions of topics.", transform: TopicPlace.parse)
     var places: [TopicPlace]
 
+    @Flag(help: "Give up all records: no copy is left.")
+    var empty = false
+
+    @Option(help: ArgumentHelp("With --empty: the offset to begin at.", valueName: "offset"))
+    var firstOffset: Int64?
+
     @Flag(help: "Do not ask.")
     var yes = false
 
     @OptionGroup var cluster: ClusterOptions
 
+    func validate() throws {
+        guard let firstOffset else { return }
+        guard empty else { throw ValidationError("--first-offset needs --empty") }
+        guard firstOffset >= 0 else { throw ValidationError("an offset is 0 or more") }
+    }
+
     func perform() async throws {
         try await cluster.withClient("martlet-topic") { client in
             let partitions = try await wanted(client)
             guard !partitions.isEmpty else { return print("every partition has a leader") }
+            if empty { return try await beginAgain(partitions, client) }
             var ends: [Int64] = []
             for partition in partitions {
                 if let end = try await Self.show(partition, client) { ends.append(end) }
@@ -38,13 +55,13 @@ struct Recover: ToolCommand {
                     .refused,
                     "no copy is left to start from",
                     advice: """
-                        Start a broker that has one. If all are lost for ever, the topic has to be \
-                        deleted and created again; read its other partitions first.
+                        Start a broker that has one. If all are lost for ever, --empty lets the \
+                        partition begin again without records.
                         """
                 )
             }
-            let empty = ends.count { $0 == 0 }
-            let loss = empty == 0 ? "" : ", \(empty) without any record"
+            let bare = ends.count { $0 == 0 }
+            let loss = bare == 0 ? "" : ", \(bare) without any record"
             let count = Words.count(ends.count, "partition")
             if !yes {
                 Terminal.say(
@@ -94,7 +111,7 @@ struct Recover: ToolCommand {
     }
 
     /// Shows what the copies of a partition hold, and gives the end of the best; nil if none does.
-    private static func show(
+    static func show(
         _ partition: PartitionName,
         _ client: ClusterClient
     ) async throws -> Int64? {
@@ -121,7 +138,7 @@ struct Recover: ToolCommand {
     }
 
     /// Waits until clients are told of the new leader.
-    private static func follow(_ partition: PartitionName, _ client: ClusterClient) async throws {
+    static func follow(_ partition: PartitionName, _ client: ClusterClient) async throws {
         for _ in 0..<looksMax {
             let topic = try await client.describe(topic: partition.topic)
             let found = topic.partitions.first { $0.id == partition.partition }

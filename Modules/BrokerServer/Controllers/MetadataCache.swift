@@ -279,6 +279,8 @@ extension MetadataCache {
         guard let leader = leaders.leader(of: group),
             let info = partition(of: group), info.canHaveLeader(isLive: { isAt($0) })
         else { return nil }
+        // The last leader of copies that were all lost.
+        if let origin = info.origin, leader.term <= origin.term { return nil }
         return (leader.node, leader.term)
     }
 }

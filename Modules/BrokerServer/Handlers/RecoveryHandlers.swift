@@ -1,5 +1,6 @@
 import InterBrokerProtocol
 import KafkaProtocol
+import Metadata
 import Model
 import NIOCore
 
@@ -12,6 +13,8 @@ enum RecoveryHandlers {
 
     /// Kafka's election types: the preferred leader, or any that is left.
     private static let (preferred, unclean): (Int8, Int8) = (0, 1)
+    /// Martlet's own type: no copy is left, and the partition begins again without records.
+    private static let empty: Int8 = 100
 
     typealias Place = (topic: String, partition: Int32)
     typealias Outcome = (place: Place, error: KafkaError, message: String)
@@ -36,7 +39,7 @@ enum RecoveryHandlers {
             let time = TimeAmount.milliseconds(Int64(max(0, min(body.timeoutMs, 30_000))))
             return PreferredElection.hold(places, atMost: time, broker) { answer(request, $0) }
         }
-        guard body.electionType == unclean, let places, !places.isEmpty,
+        guard [unclean, empty].contains(body.electionType), let places, !places.isEmpty,
             let controllers = broker.controllers
         else {
             let text = """
@@ -46,12 +49,19 @@ enum RecoveryHandlers {
             let refused: [Outcome] = (places ?? []).map { ($0, .invalidRequest, text) }
             return answer(request, refused, refused.isEmpty ? .invalidRequest : .none)
         }
-        recover(places[...], controllers, request.requester, []) { answer(request, $0) }
+        let emptyAt = body.electionType == empty ? Offset(body.firstOffset) : nil
+        let level = FeatureLevel.emptiedPartitions
+        guard emptyAt == nil || broker.metadata.featureLevel >= level else {
+            let text = "this needs feature level \(level): \(FeatureLevel.requirement(of: level))"
+            return answer(request, places.map { ($0, .invalidRequest, text) })
+        }
+        recover(places[...], emptyAt, controllers, request.requester, []) { answer(request, $0) }
     }
 
     /// Recovers one partition after the other.
     private static func recover(
         _ places: ArraySlice<Place>,
+        _ emptyAt: Offset?,
         _ controllers: any ControllerAccess,
         _ requester: Requester,
         _ outcomes: [Outcome],
@@ -61,7 +71,8 @@ enum RecoveryHandlers {
         let recovery = RecoverPartitionRequest(
             topicName: place.topic,
             partitionID: PartitionID(place.partition),
-            recovers: true
+            recovers: emptyAt == nil,
+            emptyAt: emptyAt
         )
         controllers.ask(recovery, for: requester) { result in
             var (error, message) = (KafkaError.requestTimedOut, "")
@@ -73,6 +84,7 @@ enum RecoveryHandlers {
             }
             recover(
                 places.dropFirst(),
+                emptyAt,
                 controllers,
                 requester,
                 outcomes + [(place, error, message)],

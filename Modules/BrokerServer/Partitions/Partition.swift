@@ -388,11 +388,28 @@ extension Partition: StateMachine {
             history: LogHistory(start: first, ended: [], open: open),
             producers: producers
         )
+        // Notes name results. So the entries that follow lead from today's table to the same one.
+        if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
         // The entries that follow only move these messages, and do not add them again.
         if let held = delays?.held.added(through: index), !held.isEmpty {
             state.sections[.delays] = { held.encoded() }
         }
         return state.encoded()
+    }
+
+    /// The beginning of a log that follows a lost one; the same on all its founders.
+    func beginning(at offset: Offset, in term: Term) -> LogBeginning {
+        var producers = ProducerState(producersMax: producersMax)
+        // Producers go on with the sequence numbers that they have reached.
+        producers.lose(index: LogBeginning.index.rawValue)
+        let open = LogHistory.Segment(end: offset, bytes: 0, maxTimestamp: -1, time: -1)
+        let state = PartitionState(
+            highWatermark: offset,
+            acceptedTarget: 0,
+            history: LogHistory(start: offset, ended: [], open: open),
+            producers: producers
+        )
+        return LogBeginning(offset: offset, term: term, state: state.encoded())
     }
 
     /// Lets segments be larger than their states, and the notes before the state go.

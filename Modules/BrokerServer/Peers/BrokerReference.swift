@@ -124,6 +124,11 @@ extension BrokerReference {
         get async { ((try? await all { $0.leaders.isElecting }) ?? []).contains(true) }
     }
 
+    /// Whether the copy of the metadata has been brought up to date since this process started.
+    public var hasHeardMetadata: Bool {
+        get async { ((try? await all { $0.metadata.isConfirmed }) ?? []).allSatisfy(\.self) }
+    }
+
     /// Whether any client is connected.
     public var hasClients: Bool {
         get async { ((try? await all { $0.hasClients }) ?? []).contains(true) }

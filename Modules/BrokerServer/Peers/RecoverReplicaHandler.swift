@@ -28,9 +28,9 @@ extension Shard {
     func recover(_ request: RecoverReplicaRequest) -> Result<RecoverReplicaResponse, Refusal> {
         eventLoop.preconditionInEventLoop()
         guard let replica = manager.replica(request.group), replica.nodeID == request.node else {
-            return .failure(Refusal("not running"))
+            return .failure(.replicaNotRunning)
         }
-        guard !replica.isSuspect else { return .failure(Refusal("the replica is damaged")) }
+        guard !replica.isSuspect else { return .failure(.replicaDamaged) }
         let last = replica.log.lastIndex
         let members = replica.configuration
         let state = RecoverReplicaResponse(

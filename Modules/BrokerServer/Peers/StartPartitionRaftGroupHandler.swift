@@ -69,7 +69,8 @@ extension Shard {
             identity,
             in: request.directoryID,
             stateMachine: partition,
-            join: request.join
+            join: request.join,
+            beginning: request.origin.map { partition.beginning(at: $0.offset, in: $0.term) }
         ) { result in
             self.starting.remove(request.raftGroupID)
             switch result {
@@ -78,7 +79,7 @@ extension Shard {
                 if !request.join, identity.members.count == 1, self.options.lastTerm > 0 {
                     // The partition may have existed before somebody accepted an older copy: then
                     // clients may know later terms.
-                    try? self.leadAlone(identity.group, at: 0)
+                    try? self.leadAlone(identity.group, at: request.origin?.term ?? 0)
                 } else if !request.join {
                     self.campaignIfPreferred(identity, attempt: 0)
                 }

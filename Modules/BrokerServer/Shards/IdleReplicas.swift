@@ -49,6 +49,23 @@ extension Shard {
         }
     }
 
+    /// Stops replicas that were given up for lost and have come back, until they are deleted.
+    ///
+    /// Such a replica may be a majority by itself. It would serve old records, and acknowledge new
+    /// ones that are deleted with it.
+    func stopGivenUpReplicas() {
+        let givenUp = table.all.filter { partition in
+            guard let info = info(of: partition.identity.group) else { return false }
+            return info.origin != nil && info.wasRemoved(partition.identity.node)
+        }
+        for identity in givenUp.map(\.identity) {
+            idleReplicas.append(identity)
+            recentStarts[identity.group] = nil
+            unhost(identity.group)
+            manager.stopRaftGroup(identity.group, identity.node, purge: false) { _ in }
+        }
+    }
+
     /// What the controllers hear of the idle replicas.
     var reportedIdle: [HostedReplica] {
         idleReplicas.map { HostedReplica(group: $0.group, node: $0.node, isSuspect: true) }

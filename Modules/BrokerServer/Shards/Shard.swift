@@ -153,6 +153,7 @@ extension Shard {
     /// - Parameter deletedTopics: the names of topics that exist no more.
     func follow(deletedTopics: [String]) {
         if !deletedTopics.isEmpty { coordinator.topicsDeleted(deletedTopics) }
+        stopGivenUpReplicas()
         for partition in table.all { configure(partition) }
         reassigner.lookAtAll()
     }
@@ -197,6 +198,7 @@ extension Shard {
             }
             progress(place + 1)
         }
+        stopGivenUpReplicas()
         let (seconds, attoseconds) = start.duration(to: .now).components
         BrokerLogLines.recovered(
             groups: logs.count,

@@ -187,7 +187,7 @@ as long as a majority of the partition's replicas is whole.
 If a disk was only not mounted: stop the broker, mount it and start the broker again. Look
 for the reason in the broker's own journal; disks that damage data should be replaced.
 -- be9e353dc1414b55b6efebaadd952a86
-Subject: A partition starts again from one copy, since the others are lost
+Subject: A partition starts again from one copy or from none, since the others are lost
 Somebody has run martlet topic recover. Clients can read and write again. New copies are filled as
 soon as their brokers are there; where those are gone for good, say where the copies are to be:
 martlet cluster reassign
@@ -231,7 +231,8 @@ machine: dmesg; smartctl -a; a disk that damages data should be replaced.
 Subject: An entry of a replica is damaged and is fetched from another one
 Nothing is lost and nothing needs to be done: the replica goes on voting and storing, and asks the
 others until one of them can give the entry back. Until then clients that read just this place
-from this broker are asked to try again.
+from this broker are asked to try again. If no replica has it whole, its records are lost:
+martlet topic trim deletes them with all before them, and readers and new copies go on.
 Check the disk and the memory of this machine: dmesg; smartctl -a; a disk that damages data
 should be replaced.
 -- aa26ed28a93a43278298accae942a5ad
@@ -246,7 +247,10 @@ Subject: An entry is damaged of which there is no other copy
 The partition has one replica, and the records at these offsets are lost. Everything before and
 after them is served. Consumers get the error CORRUPT_MESSAGE there until they go on behind it:
 with a seek in the application, or, while the group's consumers are stopped, with
-kafka-consumer-groups --reset-offsets --to-offset N, where N is the offset after the last lost one.
+martlet group reset GROUP TOPIC/PARTITION --to N, where N is the offset after the last lost one.
+Share groups, backups and new copies stop there, too. All of them go on once these records and
+those before them are deleted; the later ones stay:
+martlet topic trim @MARTLET_TOPIC@ --partition @MARTLET_PARTITION@ --before N
 Partitions with three replicas repair such an entry by themselves. Check the disk and the memory
 of this machine: dmesg; smartctl -a; a disk that damages data should be replaced.
 -- 35ad8fee60444bc4afc38f59e3dead54

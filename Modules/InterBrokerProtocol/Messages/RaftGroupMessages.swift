@@ -22,6 +22,30 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
     public var join: Bool
     /// The id of the broker's data directory, as the controller knows it.
     public var directoryID: DirectoryID
+    /// Where the log of a founder begins, if the partition has lost all earlier copies.
+    public var origin: Origin?
+
+    /// The beginning of a log that follows a lost one.
+    public struct Origin: Codable, Equatable, Sendable {
+        /// The highest offset that a log may begin with: it still has room to grow.
+        public static let offsetMax = Offset(1 << 56)
+
+        /// The offset of its first record.
+        public var offset: Offset
+        /// The term before that of its first leader.
+        public var term: Term
+
+        /// Makes a value from its fields.
+        public init(offset: Offset, term: Term) {
+            self.offset = offset
+            self.term = term
+        }
+
+        /// Whether a log can begin there, with a term that Kafka's leader epoch can hold.
+        public var isPossible: Bool {
+            offset >= 0 && offset <= Self.offsetMax && term > 0 && term.rawValue < Int32.max
+        }
+    }
 
     /// Makes a value from its fields.
     public init(
@@ -31,7 +55,8 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
         partitionID: PartitionID,
         nodeMembers: [String: String],
         join: Bool,
-        directoryID: DirectoryID
+        directoryID: DirectoryID,
+        origin: Origin? = nil
     ) {
         self.raftGroupID = raftGroupID
         self.topicID = topicID
@@ -40,6 +65,7 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
         self.nodeMembers = nodeMembers
         self.join = join
         self.directoryID = directoryID
+        self.origin = origin
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -50,6 +76,7 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
         case nodeMembers = "node_members"
         case join
         case directoryID = "directory_id"
+        case origin
     }
 }
 
@@ -174,6 +201,7 @@ extension StartPartitionRaftGroupRequest {
         guard members.allSatisfy({ Address($0.address) != nil }) else {
             return .invalidField("node_members", "not an address")
         }
+        if let origin, join || !origin.isPossible { return .invalidField("origin") }
         return nil
     }
 

@@ -30,6 +30,13 @@ public struct RecoverReplicaRequest: InterBrokerRequest {
     }
 }
 
+extension Refusal {
+    /// The answer about a replica that a broker does not have.
+    public static let replicaNotRunning = Refusal("not running")
+    /// The answer about a replica that takes no part in its group any more.
+    public static let replicaDamaged = Refusal("the replica is damaged")
+}
+
 /// What a replica holds.
 public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
     /// The newest term that it has seen.
@@ -92,18 +99,29 @@ public struct RecoverPartitionRequest: InterBrokerRequest {
     public var partitionID: PartitionID
     /// Whether to start it again; if not, the copies are only examined.
     public var recovers: Bool
+    /// The offset at which it is to begin again without records, since no copy is left; else nil.
+    ///
+    /// `recovers` is false then, so that a controller of an older release changes nothing.
+    public var emptyAt: Offset?
 
     /// Makes a value from its fields.
-    public init(topicName: String, partitionID: PartitionID, recovers: Bool) {
+    public init(
+        topicName: String,
+        partitionID: PartitionID,
+        recovers: Bool,
+        emptyAt: Offset? = nil
+    ) {
         self.topicName = topicName
         self.partitionID = partitionID
         self.recovers = recovers
+        self.emptyAt = emptyAt
     }
 
     private enum CodingKeys: String, CodingKey {
         case topicName = "topic_name"
         case partitionID = "partition_id"
         case recovers
+        case emptyAt = "empty_at"
     }
 }
 

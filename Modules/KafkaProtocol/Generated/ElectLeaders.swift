@@ -12,6 +12,8 @@ public struct ElectLeadersRequest: KafkaMessage {
     public var topicPartitions: [TopicPartitions]? = []
     /// `timeoutMs`, in all versions.
     public var timeoutMs: Int32 = 60000
+    /// `firstOffset`, in versions 2 to 2.
+    public var firstOffset: Int64 = 0
 
     /// All fields at their defaults.
     public init() {}
@@ -24,7 +26,18 @@ public struct ElectLeadersRequest: KafkaMessage {
         }
         topicPartitions = try reader.readNullableArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try TopicPartitions(reading: &inner, version: version) }
         timeoutMs = try reader.readInteger(as: Int32.self)
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 10000:
+                    firstOffset = try field.reader.readInteger(as: Int64.self)
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -35,7 +48,17 @@ public struct ElectLeadersRequest: KafkaMessage {
         }
         writer.writeNullableArray(topicPartitions, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         writer.writeInteger(timeoutMs)
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (firstOffset == 0 ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if firstOffset != 0 {
+                writer.writeTaggedField(10000) {
+                    (body: inout KafkaWriter) in
+                    body.writeInteger(firstOffset)
+                }
+            }
+        }
     }
 
     /// One of `topicPartitions`.
