@@ -9,13 +9,16 @@ final class HostedTopic {
     let id: TopicID
     /// Whether the topic is Martlet's own: clients read it and never write it.
     let isInternal: Bool
+    /// One of its groups: those of a topic that was created later have higher numbers.
+    fileprivate let group: RaftGroupID
     /// By partition number; nil where this broker hosts no replica.
     fileprivate(set) var partitions: [Partition?] = []
 
-    init(name: String, id: TopicID) {
-        self.name = name
-        self.id = id
-        self.isInternal = TopicName(name)?.isInternal ?? false
+    fileprivate init(_ identity: GroupIdentity) {
+        name = identity.topicName
+        id = identity.topicID
+        isInternal = TopicName(identity.topicName)?.isInternal ?? false
+        group = identity.group
     }
 
     /// The replica of a partition, if it is hosted here.
@@ -29,7 +32,7 @@ final class HostedTopic {
 ///
 /// - Thread: the broker's event loop.
 /// - Invariant: all views hold the same partitions. A name belongs to one topic id at a
-///   time: of two that were hosted under one name, the later one is found by it.
+///   time: of two that are hosted under one name, the one that was created later is found by it.
 struct PartitionTable {
     private var byGroup: [RaftGroupID: Partition] = [:]
     private var byName: [String: HostedTopic] = [:]
@@ -81,13 +84,14 @@ struct PartitionTable {
         precondition((0..<Self.partitionsMax).contains(partition.id), "partition \(partition.id)")
         byGroup[identity.group] = partition
         all.insert(partition, at: place(of: identity.group))
-        let topic =
-            byID[identity.topicID] ?? HostedTopic(name: partition.topic, id: identity.topicID)
+        let topic = byID[identity.topicID] ?? HostedTopic(identity)
         let place = Int(partition.id)
         while topic.partitions.count <= place { topic.partitions.append(nil) }
         topic.partitions[place] = partition
         byID[identity.topicID] = topic
-        byName[partition.topic] = topic
+        // A deleted topic may come after its successor, from another data directory.
+        let newest = byName[partition.topic]?.group ?? 0
+        if newest <= topic.group { byName[partition.topic] = topic }
         generation += 1
     }
 
@@ -105,7 +109,8 @@ struct PartitionTable {
             byID[id] = nil
             if byName[partition.topic] === topic {
                 // Another topic of that name may be hosted beside the one that is deleted.
-                byName[partition.topic] = byID.values.first { $0.name == partition.topic }
+                let others = byID.values.filter { $0.name == partition.topic }
+                byName[partition.topic] = others.max { $0.group < $1.group }
             }
         }
         return partition

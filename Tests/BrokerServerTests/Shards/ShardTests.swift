@@ -1,6 +1,7 @@
 import InterBrokerProtocol
 import Metadata
 import Model
+import RaftLog
 import Testing
 
 @testable import BrokerServer
@@ -28,5 +29,25 @@ import Testing
         }
         #expect(kept == known)
         try await broker.stop()
+    }
+
+    @Test func `a name leads to the newest topic in whichever order they are found`() throws {
+        let manual = try ManualBroker()
+        var table = PartitionTable()
+        for number in [1, 3, 2] as [UInt64] {
+            let identity = GroupIdentity(
+                group: RaftGroupID(1_000 + number),
+                topicID: TopicID(UniqueID(high: 1, low: number)),
+                topicName: "t",
+                partition: PartitionID(0),
+                node: NodeID(owner: 1, incarnation: 1),
+                members: []
+            )
+            table.insert(manual.broker.shard.makePartition(identity))
+        }
+        #expect(table.partition("t", 0)?.identity.group == 1_003)
+        _ = table.remove(1_003)
+        #expect(table.partition("t", 0)?.identity.group == 1_002)
+        manual.close()
     }
 }
