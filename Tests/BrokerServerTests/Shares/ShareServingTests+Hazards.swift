@@ -305,4 +305,18 @@ extension ShareServingTests {
         #expect(try await member.fetch() == ["ax4"])
         try await broker.stop()
     }
+
+    @Test func `a replica that gets a blank state learns how far the groups are`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch(["a"]))
+        #expect(try await ShareMember("1", broker).fetch() == ["ax1"])
+        try await broker.reference.run { broker in
+            guard let known = broker.shard.table.partition("t", 0) else { return }
+            let blank = known.blankState(after: 1, at: 0, from: 0) ?? []
+            let filled = broker.shard.makePartition(known.identity)
+            #expect(filled.restore(blank, index: 1))
+            #expect(filled.shares.groups["g"]?.end == 1 && filled.shares == known.shares)
+        }
+        try await broker.stop()
+    }
 }
