@@ -119,7 +119,7 @@ extension ClassicGroup {
         _ ticket: WaitingRequestID,
         _ now: CoordinatorTime
     ) {
-        if let error = validate(request.memberID, instanceID: request.instanceID) {
+        if let error = validate(request.memberID, instanceID: request.instanceID, generation: nil) {
             return refuse(request, ticket, error)
         }
         guard let member = index(of: request.memberID) else {

@@ -10,7 +10,9 @@ extension ClassicGroup {
         now: CoordinatorTime
     ) -> KafkaError? {
         if state == .dead { return .coordinatorNotAvailable }
-        if let error = validate(memberID, instanceID: instanceID) { return error }
+        if let error = validate(memberID, instanceID: instanceID, generation: generation) {
+            return error
+        }
         if generation != self.generation { return .illegalGeneration }
         guard let member = index(of: memberID), state != .empty else { return .unknownMemberID }
         renew(member, now)
@@ -72,7 +74,9 @@ extension ClassicGroup {
         if generation < 0, memberID.isEmpty, instanceID == nil {
             return isTransactional ? nil : .unknownMemberID
         }
-        if let error = validate(memberID, instanceID: instanceID) { return error }
+        if let error = validate(memberID, instanceID: instanceID, generation: generation) {
+            return error
+        }
         if generation != self.generation { return .illegalGeneration }
         guard let member = index(of: memberID) else { return .unknownMemberID }
         if state == .completingRebalance, !isTransactional { return .rebalanceInProgress }

@@ -169,7 +169,10 @@ extension ClassicGroup {
 
     private func refusal(of request: SyncRequest) -> KafkaError? {
         if state == .dead { return .coordinatorNotAvailable }
-        if let error = validate(request.memberID, instanceID: request.instanceID) { return error }
+        let (memberID, instanceID) = (request.memberID, request.instanceID)
+        if let error = validate(memberID, instanceID: instanceID, generation: request.generation) {
+            return error
+        }
         if request.generation != generation { return .illegalGeneration }
         if let type = request.protocolType, type != protocolType {
             return .inconsistentGroupProtocol

@@ -98,6 +98,7 @@ struct ClassicGroup: Sendable {
             )
             member.isNew = false
             member.hasSynced = true
+            member.storedGeneration = image.generation
             members.append(member)
             schedule(member.deadline)
         }
@@ -162,10 +163,18 @@ extension ClassicGroup {
     }
 
     /// Whether a request comes from a member as it is known now.
-    func validate(_ memberID: String, instanceID: String?) -> KafkaError? {
+    ///
+    /// - Parameter generation: the one that the request names; a join names none.
+    func validate(_ memberID: String, instanceID: String?, generation: Int32?) -> KafkaError? {
         guard let instanceID else { return index(of: memberID) == nil ? .unknownMemberID : nil }
         guard let member = index(ofInstance: instanceID) else { return .unknownMemberID }
-        return members[member].id == memberID ? nil : .fencedInstanceID
+        guard members[member].id != memberID else { return nil }
+        // An id that was given during a rebalance is stored only at its end, which the former
+        // coordinator may not have reached. A fenced client gives up; this one joins again.
+        guard let stored = members[member].storedGeneration, generation ?? .max > stored else {
+            return .fencedInstanceID
+        }
+        return .unknownMemberID
     }
 
     /// The topics that its consumers read; nil if that cannot be told.
@@ -209,6 +218,7 @@ extension ClassicGroup {
 
     /// Starts the member's session anew.
     mutating func renew(_ member: Int, _ now: CoordinatorTime) {
+        members[member].storedGeneration = nil
         members[member].deadline = now.uptime + members[member].sessionTimeout
         schedule(members[member].deadline)
     }

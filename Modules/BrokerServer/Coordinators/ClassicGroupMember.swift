@@ -32,6 +32,8 @@ struct ClassicGroupMember: Equatable, Sendable {
     var isNew = true
     /// Whether it has asked for its assignment in this generation.
     var hasSynced = false
+    /// The generation of the group's record, as long as the member is known only from there.
+    var storedGeneration: Int32?
     /// When the session ends, unless something is heard before.
     var deadline: NIODeadline
 

@@ -122,4 +122,26 @@ struct ClassicGroupStaticMemberTests {
         #expect(subscribedTopics([0, 1, 0, 0, 0, 1, 0, 9, 1]) == nil)
         #expect(subscribedTopics([0, 1, 0, 0, 0, 1, 0, 1, 7, 9, 9]) == [[7]])
     }
+
+    @Test func `a new id that was not stored yet is not fenced by the next coordinator`() throws {
+        var (driver, a, _) = stable()
+        let stored = driver.group.image
+        driver.join(driver.request(a, instance: "a"))
+        let ticket = driver.join(driver.request(instance: "b"))
+        let unstored = try #require(driver.joins[ticket]?.memberID)
+        #expect(driver.group.state == .completingRebalance)
+
+        driver.group = ClassicGroup(id: "g", image: stored, settings: .quick, now: driver.now)
+        #expect(driver.heartbeat("replaced", instance: "b", generation: 2) == .fencedInstanceID)
+        #expect(driver.heartbeat(unstored, instance: "b", generation: 3) == .unknownMemberID)
+        let refused = driver.join(driver.request(unstored, instance: "b"))
+        #expect(driver.joins[refused]?.error == .unknownMemberID)
+        let again = driver.join(driver.request(instance: "b"))
+        #expect(try #require(driver.joins[again]).error == nil)
+
+        // Once the holder of a place is heard, everybody else is fenced.
+        #expect(driver.heartbeat(unstored, instance: "b") == .fencedInstanceID)
+        #expect(driver.heartbeat(a, instance: "a") == nil)
+        #expect(driver.heartbeat("other", instance: "a", generation: 3) == .fencedInstanceID)
+    }
 }
