@@ -135,7 +135,14 @@ private struct PartitionProduce {
         guard let records = produces.takeRecords(of: part) else {
             return produces.fail(part, .invalidRecord)
         }
-        guard partition.acceptsBatches else { return produces.fail(part, .notLeaderOrFollower) }
+        guard partition.acceptsBatches else {
+            // The replica may lead by the time at which the producer's next batch comes.
+            let header = records.withUnsafeReadableBytes { RecordBatchHeader($0) }
+            if let producer = header.flatMap({ ProducerBatch($0) }) {
+                partition.recentRejections.note(producer)
+            }
+            return produces.fail(part, .notLeaderOrFollower)
+        }
         let bytesMax = partition.messageBytesMax
         let transactionRefusal =
             produces.hasTransaction(part)

@@ -22,7 +22,7 @@ extension Partition {
     ) {
         let producer = batch.producer
         guard let replica, replica.acceptsProposals else {
-            if let producer { recentRejections.note(producer.producerID) }
+            if let producer { recentRejections.note(producer) }
             return produces.end(ticket, .failed(.notLeaderOrFollower))
         }
         var acknowledgement = acknowledgement
@@ -30,7 +30,7 @@ extension Partition {
             acknowledgement = .copied(copiesMin)
         }
         if let error = refusal(acknowledgement, replica) {
-            if let producer { recentRejections.note(producer.producerID) }
+            if let producer { recentRejections.note(producer) }
             return produces.end(ticket, .failed(error))
         }
         if let producer {
@@ -39,7 +39,11 @@ extension Partition {
                 return confirm(batch, producer, acknowledgement, ticket)
             }
             let startsAtZero = producer.kind == .transactional && produces.joinsByWriting(ticket)
-            switch producers.check(producer, startsAtZero: startsAtZero) {
+            switch producers.check(
+                producer,
+                startsAtZero: startsAtZero,
+                isOldest: recentRejections.isOldest(producer)
+            ) {
             case .accept where producer.kind == .transactional && !isConfirmed:
                 // The client's rights were checked for the transactional id, not for the producer.
                 guard let owner = confirmations.transactionalID(of: producer.producerID) else {
@@ -51,7 +55,7 @@ extension Partition {
             case .accept: break
             case .unconfirmed where !isConfirmed:
                 return confirm(batch, producer, acknowledgement, ticket)
-            case .unconfirmed where !isBehindRejected(producer): break
+            case .unconfirmed: break
             case let verdict:
                 return end(ticket, verdict, producer, acknowledgement, replica)
             }
@@ -96,15 +100,11 @@ extension Partition {
                 ticket,
                 .failed(isBehindAnother ? .notEnoughReplicas : .outOfOrderSequenceNumber)
             )
-        // It was confirmed, but follows a batch that its producer has to send again.
-        case .unconfirmed, .accept: produces.end(ticket, .failed(.notEnoughReplicas))
+        // A producer sends its oldest batch again first. If that is this one, it is taken then.
+        case .mayOvertake, .unconfirmed, .accept:
+            recentRejections.noteIfOldest(producer)
+            produces.end(ticket, .failed(.notEnoughReplicas))
         }
-    }
-
-    /// Whether a batch of a producer of whom nothing is known follows one that was turned away.
-    private func isBehindRejected(_ producer: ProducerBatch) -> Bool {
-        producer.firstSequence > 0 && recentRejections.contains(producer.producerID)
-            && producers.standing(of: producer.producerID) == nil
     }
 
     /// Lets a batch wait until its transaction is confirmed, and produces it then.
@@ -132,7 +132,7 @@ extension Partition {
             guard error == .none else {
                 // Older clients give up after an error of the coordinator, and retry this one.
                 let error = error.isRetriable ? .notEnoughReplicas : error
-                if error == .notEnoughReplicas { recentRejections.note(producer.producerID) }
+                if error == .notEnoughReplicas { recentRejections.note(producer) }
                 return produces.end(ticket, .failed(error))
             }
             produce(batch, acknowledgement, ticket, isConfirmed: true)
@@ -147,7 +147,7 @@ extension Partition {
             guard let producer = produces.producer(of: ticket) else { break }
             // A proposal that fails later is dropped together with the leadership.
             if isProposing { producers.retractProposal(producer) }
-            recentRejections.note(producer.producerID)
+            recentRejections.note(producer)
         }
         produces.end(ticket, outcome.produceOutcome)
     }

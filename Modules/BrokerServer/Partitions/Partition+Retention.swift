@@ -62,6 +62,7 @@ extension Partition {
     /// - Returns: whether it was.
     @discardableResult
     func tend(now: Int64) -> Bool {
+        recentRejections.forgetIfOld()
         guard isConfirmedLeader, !isTending else { return false }
         if history.open.bytes > 0, openNoticed == nil { openNoticed = now }
         let noticed = openNoticed ?? now

@@ -72,6 +72,9 @@ public struct ProducerState: Sendable {
         case outsideTransaction
         /// It is the next one, but the first of a transaction: the coordinator has to confirm that.
         case unconfirmed
+        /// Nothing is known of its producer, and earlier batches may still come: after this one
+        /// they could never be taken (KAFKA-15591).
+        case mayOvertake
     }
 
     /// Batches that are remembered for each producer, as in Kafka.
@@ -156,9 +159,16 @@ public struct ProducerState: Sendable {
 
     /// Judges a batch before it is appended.
     ///
-    /// - Parameter startsAtZero: whether the producer begins each transaction with sequence 0
-    ///   and a new epoch: then no other may be the first one that is known of it.
-    public func check(_ batch: ProducerBatch, startsAtZero: Bool = false) -> Verdict {
+    /// - Parameters:
+    ///   - startsAtZero: whether the producer begins each transaction with sequence 0 and a new
+    ///     epoch: then no other may be the first one that is known of it.
+    ///   - isOldest: whether the producer has no earlier batch to send; asked only if it is not
+    ///     known and does not begin with sequence 0.
+    public func check(
+        _ batch: ProducerBatch,
+        startsAtZero: Bool = false,
+        isOldest: @autoclosure () -> Bool = true
+    ) -> Verdict {
         let known = committed[batch.producerID]
         var standing = known.map(Standing.init)
         var isInFlight = false
@@ -178,6 +188,7 @@ public struct ProducerState: Sendable {
         }
         guard let standing else {
             if startsAtZero, batch.firstSequence != 0, lostIndex == 0 { return .outOfOrder }
+            if batch.firstSequence > 0, !isOldest() { return .mayOvertake }
             return batch.kind == .transactional ? .unconfirmed : .accept
         }
         if batch.epoch < standing.epoch { return .epochFenced }

@@ -11,21 +11,49 @@ struct RecentRejections {
     /// How many producers are remembered; more than that are all forgotten.
     static let producersMax = 10_000
 
-    private var deadlines: [Int64: NIODeadline] = [:]
+    /// Of each producer the oldest batch that was rejected.
+    private var oldest: [Int64: (batch: ProducerBatch, deadline: NIODeadline)] = [:]
+    private var lastNoted = NIODeadline.distantPast
 
-    /// Remembers a producer.
-    mutating func note(_ producerID: Int64, at now: NIODeadline = .now()) {
-        if deadlines.count >= Self.producersMax { deadlines.removeAll() }
-        deadlines[producerID] = now + Self.memory
+    /// Remembers a batch; if it follows one that is remembered, that one for longer.
+    mutating func note(_ batch: ProducerBatch, at now: NIODeadline = .now()) {
+        if oldest.count >= Self.producersMax { oldest.removeAll() }
+        lastNoted = now
+        oldest[batch.producerID] = (rejected(before: batch, at: now) ?? batch, now + Self.memory)
+    }
+
+    /// Remembers a batch, unless it follows one that is remembered: that one may never come.
+    mutating func noteIfOldest(_ batch: ProducerBatch, at now: NIODeadline = .now()) {
+        if rejected(before: batch, at: now) == nil { note(batch, at: now) }
     }
 
     /// Forgets a producer: its next batch is the one that was expected.
     mutating func forget(_ producerID: Int64) {
-        if !deadlines.isEmpty { deadlines.removeValue(forKey: producerID) }
+        if !oldest.isEmpty { oldest.removeValue(forKey: producerID) }
+    }
+
+    /// Gives the memory back when nothing was rejected for longer than any client pauses.
+    mutating func forgetIfOld(at now: @autoclosure () -> NIODeadline = .now()) {
+        if !oldest.isEmpty, now() > lastNoted + .minutes(10) { oldest = [:] }
     }
 
     /// Whether a producer is remembered still.
     func contains(_ producerID: Int64, at now: NIODeadline = .now()) -> Bool {
-        deadlines[producerID].map { now < $0 } ?? false
+        oldest[producerID].map { now < $0.deadline } ?? false
+    }
+
+    /// Whether a batch begins like the oldest one that was rejected, however long ago that was.
+    func isOldest(_ batch: ProducerBatch) -> Bool {
+        guard let known = oldest[batch.producerID]?.batch else { return false }
+        return known.epoch == batch.epoch && known.firstSequence == batch.firstSequence
+    }
+
+    private func rejected(before batch: ProducerBatch, at now: NIODeadline) -> ProducerBatch? {
+        guard let (known, deadline) = oldest[batch.producerID], now < deadline,
+            known.epoch == batch.epoch
+        else { return nil }
+        // Sequence numbers wrap.
+        let ahead = (Int64(batch.firstSequence) - Int64(known.firstSequence)) & 0x7fff_ffff
+        return (1..<1 << 30).contains(ahead) ? known : nil
     }
 }

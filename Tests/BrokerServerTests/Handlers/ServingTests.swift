@@ -115,21 +115,6 @@ import Testing
         try await broker.stop()
     }
 
-    @Test func `a producer that was turned away is remembered for a while`() {
-        var recentRejections = RecentRejections()
-        let now = NIODeadline.now()
-        recentRejections.note(1, at: now)
-        #expect(recentRejections.contains(1, at: now) && !recentRejections.contains(2, at: now))
-        #expect(!recentRejections.contains(1, at: now + RecentRejections.memory))
-        recentRejections.forget(1)
-        #expect(!recentRejections.contains(1, at: now))
-        for producer in 0..<Int64(RecentRejections.producersMax) + 1 {
-            recentRejections.note(producer, at: now)
-        }
-        #expect(!recentRejections.contains(0, at: now))
-        #expect(recentRejections.contains(Int64(RecentRejections.producersMax), at: now))
-    }
-
     @Test(arguments: [1, 3])
     func `what is produced is fetched`(shards: Int) async throws {
         let broker = try await TestBroker.start(shards: shards)

@@ -228,7 +228,6 @@ func transactionalBatch(
         #expect(try stage.answers() == [[19, -1], [19, -1]])
         // The second one comes again first.
         stage.send([transactionalBatch("1", 1)])
-        stage.verifier.answer(.none)
         #expect(try stage.answers() == [[19, -1]])
         stage.send([transactionalBatch("0", 0), transactionalBatch("1", 1)])
         stage.verifier.answer(.none)

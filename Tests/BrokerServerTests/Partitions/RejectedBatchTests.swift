@@ -1,0 +1,96 @@
+import KafkaProtocol
+import Model
+import NIOCore
+import NIOEmbedded
+import Raft
+import RaftHost
+import RaftLog
+import Testing
+
+@testable import BrokerServer
+
+/// What becomes of a producer's batches behind one that was turned away.
+@Suite struct RejectedBatchTests {
+    private static let again = KafkaError.notEnoughReplicas
+
+    /// Sends one batch for each sequence number, all at once.
+    private func produce(_ sequences: [Int32], at manual: ManualBroker) throws -> [KafkaError?] {
+        let client = try manual.connect()
+        for sequence in sequences {
+            let batch = testBatch(["a"], producer: (7, 0, sequence))
+            let request = ServingTests.produceRequest("t", 0, batch)
+            manual.receive(TestClient.frame(.produce, 9, request), on: client)
+        }
+        manual.settle()
+        return try manual.produced(on: client).flatMap(\.responses)
+            .flatMap(\.partitionResponses).map { KafkaError(rawValue: $0.errorCode) }
+    }
+
+    @Test func `the second batch of a new producer does not shut the first one out`() throws {
+        let manual = try ManualBroker()
+        #expect(try produce([0], at: manual) != [KafkaError.none])
+        manual.createTopic("t")
+        #expect(try produce([1, 2], at: manual) == [Self.again, Self.again])
+        #expect(try produce([0, 1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
+        #expect(manual.broker.shard.table.partition("t", 0)?.highWatermark == 3)
+    }
+
+    @Test func `a producer that is not known any more goes on at its second try`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        #expect(try produce([.max, 1], at: manual) == [Self.again, Self.again])
+        #expect(try produce([.max, 0, 1], at: manual).allSatisfy { $0 == KafkaError.none })
+    }
+
+    @Test func `a batch that was turned away just before an election leaves no gap`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        #expect(try produce([0], at: manual) == [KafkaError.none])
+        let (group, manager) = (partition.identity.group, manual.broker.manager)
+        let news = Message(
+            type: .heartbeat,
+            to: partition.identity.node,
+            from: NodeID(owner: 2, incarnation: 1),
+            term: partition.leadership.term + 1
+        )
+        manager.receive([ReceivedMessage(group: group, message: news, chain: nil)])
+        #expect(try produce([1], at: manual) == [.notLeaderOrFollower])
+        manager.campaign(group)
+        manual.settle()
+        #expect(try produce([2], at: manual) == [Self.again])
+        #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
+    }
+
+    private func batch(_ sequence: Int32, of producer: Int64 = 1) -> ProducerBatch {
+        ProducerBatch(producerID: producer, epoch: 0, firstSequence: sequence, recordCount: 1)
+    }
+
+    @Test func `a producer that was turned away is remembered for a while`() {
+        var rejections = RecentRejections()
+        let now = NIODeadline.now()
+        rejections.note(batch(0), at: now)
+        #expect(rejections.contains(1, at: now) && !rejections.contains(2, at: now))
+        #expect(!rejections.contains(1, at: now + RecentRejections.memory))
+        rejections.forget(1)
+        #expect(!rejections.contains(1, at: now))
+        for producer in 0..<Int64(RecentRejections.producersMax) + 1 {
+            rejections.note(batch(0, of: producer), at: now)
+        }
+        #expect(!rejections.contains(0, at: now))
+        #expect(rejections.contains(Int64(RecentRejections.producersMax), at: now))
+    }
+
+    @Test func `nobody waits for ever for a batch that does not come again`() {
+        var rejections = RecentRejections()
+        let now = NIODeadline.now()
+        rejections.note(batch(3), at: now)
+        rejections.noteIfOldest(batch(4), at: now + .seconds(9))
+        #expect(rejections.isOldest(batch(3)) && !rejections.isOldest(batch(4)))
+        rejections.noteIfOldest(batch(4), at: now + RecentRejections.memory)
+        rejections.forgetIfOld(at: now + .minutes(1))
+        #expect(rejections.isOldest(batch(4)))
+        rejections.forgetIfOld(at: now + .hours(1))
+        #expect(!rejections.isOldest(batch(4)))
+    }
+}
