@@ -66,7 +66,7 @@ enum GzipStream {
                 return piece.count - Int(stream.avail_out)
             }
             switch status {
-            case Z_STREAM_END where stream.avail_in == 0: return output.bytes
+            case Z_STREAM_END where stream.avail_in == 0: return output.finish()
             // Several members end to end are one file, as RFC 1952 says.
             case Z_STREAM_END:
                 guard inflateReset(&stream) == Z_OK else { throw .failed(.gzip) }

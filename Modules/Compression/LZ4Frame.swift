@@ -62,7 +62,7 @@ enum LZ4Frame {
             guard LZ4F_isError(status) == 0 else { throw .damaged(.lz4) }
             position += consumed
             // 0: a frame is complete; frames may follow each other.
-            if status == 0, position == input.count { return output.bytes }
+            if status == 0, position == input.count { return output.finish() }
             guard consumed > 0 || written > 0 else { throw .damaged(.lz4) }
         }
     }

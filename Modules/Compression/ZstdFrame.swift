@@ -61,7 +61,7 @@ enum ZstdFrame {
             }
             guard ZSTD_isError(status) == 0 else { throw .damaged(.zstd) }
             // 0: a frame is complete; frames may follow each other.
-            if status == 0, source.pos == source.size { return output.bytes }
+            if status == 0, source.pos == source.size { return output.finish() }
             guard isFull || source.pos < source.size else { throw .damaged(.zstd) }
         }
     }

@@ -33,6 +33,19 @@ private func bytes(hex: String) -> [UInt8] {
         }
     }
 
+    /// Each of them once cost as much as 4 MiB of output: minutes for all.
+    @Test(.timeLimit(.minutes(1)), arguments: [CompressionCodec.gzip, .lz4, .zstd])
+    func `empty frames cost little, however many there are`(_ codec: CompressionCodec) throws {
+        let empty = try codec.compress([])
+        var packed = try codec.compress(text)
+        for _ in 0..<200_000 { packed += empty }
+        packed += try codec.compress(text)
+        let start = ContinuousClock.now
+        let plain = try codec.decompress(packed, limit: 64 << 20)
+        #expect(plain == text + text)
+        #expect(ContinuousClock.now - start < .seconds(20))
+    }
+
     @Test(arguments: real)
     func `a text becomes smaller`(_ codec: CompressionCodec) throws {
         #expect(try codec.compress(text).count < text.count / 2)
