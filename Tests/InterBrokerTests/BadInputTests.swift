@@ -251,6 +251,53 @@ import Testing
         #expect(handled.load(ordering: .relaxed) == 2)
     }
 
+    @Test func `short requests get through while long ones hold all memory`() async throws {
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
+            options.bufferedBytesMax = 100_000
+        }
+        try await Peers.with(change: change) { peers in
+            let raw = try await RawPeer(to: peers.address)
+            await raw.send(type: 1006, length: 200_000, String(repeating: " ", count: 99_990))
+            for _ in 0..<5 { try await serves(peers) }
+            #expect(peers.metrics.refusals("memory_limit") == 0)
+            await raw.close()
+        }
+    }
+
+    @Test func `who does not read its answers gets no more, and is closed`() async throws {
+        let handled = Atomic(0)
+        let long = String(repeating: "x", count: 1 << 20)
+        let table = [
+            RequestConfig(
+                .controllerDiscover,
+                .controller,
+                ClosureHandler<ControllerDiscoverRequest> { _, _ in
+                    handled.add(1, ordering: .relaxed)
+                    return .success(.init(leaderAddress: long))
+                }
+            )
+        ]
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
+            options.idleTimeout = .milliseconds(500)
+            options.requestTimeout = .milliseconds(500)
+        }
+        try await Peers.with(table, change: change) { peers in
+            let raw = try await RawPeer(to: peers.address, reads: false)
+            var requests = ByteBuffer()
+            for _ in 0..<60 {
+                requests.writeInteger(InterBrokerRequestType.controllerDiscover.rawValue)
+                requests.writeInteger(Int32(header.utf8.count + 2))
+                requests.writeString("{\(header)}")
+            }
+            await raw.send(requests)
+            try await eventually("it is closed") {
+                handled.load(ordering: .relaxed) > 1 && peers.listener.connectionCount == 0
+            }
+            await raw.close()
+        }
+        #expect(handled.load(ordering: .relaxed) < 30)
+    }
+
     @Test func `shutdown closes open connections and accepts no more`() async throws {
         try await Peers.with { peers in
             let raw = try await RawPeer(to: peers.address)

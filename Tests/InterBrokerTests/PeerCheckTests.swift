@@ -195,22 +195,33 @@ import Testing
         #expect(store.saved.last == 60)
     }
 
-    @Test func `connections beyond the limit are refused`() async throws {
+    @Test func `beyond the limit, the address with the most connections gives way`() async throws {
         let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
-            options.connectionsMax = 2
+            options.connectionsMax = 3
         }
         try await Peers.with(change: change) { peers in
-            let first = try await RawPeer(to: peers.address)
-            let second = try await RawPeer(to: peers.address)
-            try await eventually("two are open") { peers.listener.connectionCount == 2 }
-            let third = try await RawPeer(to: peers.address)
-            #expect(try await third.closed() == "")
-            #expect(peers.metrics.refusals("too_many_connections") == 1)
-            await first.close()
-            await second.close()
-            try await eventually("both are gone") { peers.listener.connectionCount == 0 }
+            var open: [RawPeer] = []
+            for host in [8, 9, 9] {
+                open.append(try await RawPeer(to: peers.address, from: "127.0.0.\(host)"))
+                try await eventually("it is open") { peers.listener.connectionCount == open.count }
+            }
             #expect(await refused(peers, Peers.controller) == "success: started 1001")
+            #expect(try await open[1].closed() == "")
+            #expect(open[0].channel.isActive && open[2].channel.isActive)
+            #expect(peers.metrics.refusals("too_many_connections") == 1)
+            for peer in open { await peer.close() }
         }
+    }
+
+    @Test func `one address has only half of the connections that wait for an event loop`() {
+        var arriving = ArrivingConnections()
+        let (greedy, modest) = (IPAddressBits(high: 1, low: 1), IPAddressBits(high: 1, low: 2))
+        let count = (0..<100).count { _ in arriving.add(from: greedy, limit: 99) }
+        let isLetIn = arriving.add(from: modest, limit: 99)
+        #expect(count == 50 && isLetIn)
+        for _ in 0..<50 { arriving.remove(from: greedy) }
+        let again = (0..<100).count { _ in arriving.add(from: greedy, limit: 99) }
+        #expect(again == 50)
     }
 
     @Test func `one kind of refusal fills no journal`() async throws {

@@ -61,6 +61,27 @@ import Testing
         RaftStreamRequest(session: session, formatVersion: version)
     }
 
+    @Test func `a stream gives way to no other connection`() async throws {
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
+            options.connectionsMax = 1
+        }
+        try await Peers.with(table, change: change) { peers in
+            let (channel, _) = try await openRaftStream(
+                peers.target,
+                hello: hello(Self.good),
+                from: Peers.broker,
+                options: peers.call
+            )
+            let first = try await RawPeer(to: peers.address)
+            try await eventually("both are open") { peers.listener.connectionCount == 2 }
+            let second = try await RawPeer(to: peers.address)
+            #expect(try await first.closed() == "")
+            #expect(channel.isActive)
+            await second.close()
+            try await channel.close()
+        }
+    }
+
     @Test func `a stream carries bare bytes both ways after its answer`() async throws {
         try await Peers.with(table) { peers in
             let (channel, answer) = try await openRaftStream(

@@ -33,10 +33,11 @@ final class RawPeer: Sendable {
     }
 
     /// - Parameter source: the address of the loopback from which it calls.
-    init(to address: Address, from source: String = "127.0.0.1") async throws {
+    init(to address: Address, from source: String = "127.0.0.1", reads: Bool = true) async throws {
         let collected = Collected()
         self.collected = collected
         channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .channelOption(.autoRead, value: reads)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(Collector(collected))

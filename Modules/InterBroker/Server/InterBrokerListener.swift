@@ -151,7 +151,7 @@ public final class InterBrokerListener: Sendable {
                 channel.eventLoop.makeCompletedFuture { try serve(channel, shared) }
             }
             .withConnectedSocket(descriptor)
-            .whenComplete { _ in shared.arrived() }
+            .whenComplete { _ in shared.arrived(from: address) }
     }
 
     private static func serve(_ channel: any Channel, _ shared: ListenerShared) throws {
@@ -207,7 +207,9 @@ final class ListenerShared: Sendable {
         var allowList: IPAllowList
         var connections: [ObjectIdentifier: any Channel] = [:]
         /// Connections that are accepted, and that no event loop has taken yet.
-        var arriving = 0
+        var arriving = ArrivingConnections()
+        /// Connections that are no Raft streams.
+        var ofCalls: ConnectionPlaces
         var addresses: PeerAddresses
         /// The cluster is not asked for its addresses before this time.
         var nextLookUp = NIODeadline.distantPast
@@ -232,6 +234,7 @@ final class ListenerShared: Sendable {
         self.state = Mutex(
             State(
                 allowList: checks.allowList,
+                ofCalls: ConnectionPlaces(countMax: options.connectionsMax),
                 addresses: PeerAddresses(
                     eachStranger: options.eachStranger,
                     allStrangers: options.allStrangers
@@ -264,17 +267,18 @@ final class ListenerShared: Sendable {
 
     /// Why a connection that was just accepted is closed; else `arrived` has to follow.
     ///
-    /// Where TLS is no must, daemons cannot be told from strangers, and neither are limited.
+    /// Where TLS is no must, daemons cannot be told from strangers, and both may connect as often
+    /// as an event loop takes them.
     func arrives(from address: SocketAddress?) -> PeerRefusal? {
-        let limited = options.tls?.isOptional == false ? address.flatMap(IPAddressBits.init) : nil
+        let bits = address.flatMap(IPAddressBits.init)
+        let limited = options.tls?.isOptional == false ? bits : nil
         let (now, limit) = (NIODeadline.now(), options.connectionsMax)
         let refusal = state.withLock { state -> PeerRefusal? in
             guard state.allowList.allows(address) else { return .notAllowed }
             if let limited, !state.addresses.admits(limited, now: now) { return .tooOften }
-            guard state.arriving < limit else {
-                return PeerRefusal(.tooManyConnections, "more than \(limit) connections")
+            guard state.arriving.add(from: bits, limit: limit) else {
+                return PeerRefusal(.tooManyConnections, "too many new connections at once")
             }
-            state.arriving += 1
             return nil
         }
         if refusal == .tooOften { lookUpMembers(at: now) }
@@ -282,7 +286,10 @@ final class ListenerShared: Sendable {
     }
 
     /// An event loop has taken a connection, or could not.
-    func arrived() { state.withLock { $0.arriving -= 1 } }
+    func arrived(from address: SocketAddress?) {
+        let bits = address.flatMap(IPAddressBits.init)
+        state.withLock { $0.arriving.remove(from: bits) }
+    }
 
     /// Notes that a daemon has shown its certificate from an address.
     func noteDaemon(at address: SocketAddress?) {
@@ -322,25 +329,37 @@ final class ListenerShared: Sendable {
     }
 
     /// Adds a connection until it closes; throws if it must not stay open.
+    ///
+    /// Above the limit, the address that has the most loses its oldest one. So neither a stranger
+    /// nor a busy daemon keeps the others out.
     func admit(_ channel: any Channel) throws(PeerRefusal) {
         let key = ObjectIdentifier(channel)
         let limit = options.connectionsMax
         let address = channel.remoteAddress
+        let tooMany = PeerRefusal(.tooManyConnections, "more than \(limit) connections")
         // Under one lock, so that a change of the list applies to every connection.
-        let refusal = state.withLock { state -> PeerRefusal? in
-            guard state.allowList.allows(address) else { return .notAllowed }
-            guard !state.isStopped, state.connections.count < limit else {
-                return PeerRefusal(.tooManyConnections, "more than \(limit) connections")
+        let (refusal, oldest) = state.withLock { state -> (PeerRefusal?, (any Channel)?) in
+            guard state.allowList.allows(address) else { return (.notAllowed, nil) }
+            guard !state.isStopped, state.connections.count < limit + options.streamsMax else {
+                return (tooMany, nil)
             }
             state.connections[key] = channel
-            return nil
+            return (nil, state.ofCalls.add(channel, from: address?.ipAddress ?? ""))
         }
         if let refusal { throw refusal }
         channel.closeFuture.whenComplete { _ in
             self.state.withLock { $0.connections[key] = nil }
+            self.endsCalls(channel)
             self.ends(channel)
         }
+        guard let oldest else { return }
+        refusals.record(tooMany, from: peerName(oldest.remoteAddress))
+        ends(oldest)
+        oldest.close(promise: nil)
     }
+
+    /// Notes that a connection has closed, or has become a Raft stream, which gives way to nobody.
+    func endsCalls(_ channel: any Channel) { _ = state.withLock { $0.ofCalls.remove(channel) } }
 
     /// Counts a connection that is to show a certificate; above the limit another one closes.
     ///
@@ -372,12 +391,20 @@ final class ListenerShared: Sendable {
     }
 
     /// Counts the bytes of requests in memory; false if all connections together hold too many.
-    func countBuffered(_ change: Int) -> Bool {
-        state.withLock { state in
+    ///
+    /// - Parameter own: what the connection holds now. If that is little, it may go a quarter above
+    ///   the limit: so long requests of others do not keep heartbeats out.
+    func countBuffered(_ change: Int, own: Int = 0) -> Bool {
+        let limit = options.bufferedBytesMax
+        let extra = own <= Self.littleBytesMax ? limit / 4 : 0
+        return state.withLock { state in
             state.bufferedBytes += change
-            return change <= 0 || state.bufferedBytes <= options.bufferedBytesMax
+            return change <= 0 || state.bufferedBytes - extra <= limit
         }
     }
+
+    /// More than a heartbeat has; 16 KiB.
+    private static let littleBytesMax = 16 << 10
 
     /// Changes which addresses may connect; returns connections that are not allowed any more.
     func use(_ allowList: IPAllowList) -> [any Channel] {

@@ -8,8 +8,12 @@ public struct ListenerOptions: Sendable {
     public var requestTimeout: Duration = .seconds(10)
     /// How long a connection may wait for its next request; 30 s.
     public var idleTimeout: Duration = .seconds(30)
-    /// How many connections may be open, including Raft streams; 1,024.
+    /// How many connections may be open, besides Raft streams; 1,024.
+    ///
+    /// A further one takes the place of the oldest one of the address that has the most.
     public var connectionsMax = 1024
+    /// For how many Raft streams there is room beside those; 1,024.
+    var streamsMax = 1024
     /// How many requests of one connection may wait before the connection is not read; 16.
     public var waitingRequestsMax = 16
     /// The most bytes of one request's JSON; 16 MiB.

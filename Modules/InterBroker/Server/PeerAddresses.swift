@@ -62,3 +62,25 @@ struct PeerAddresses {
         return true
     }
 }
+
+/// Counts the connections that are accepted, and that no event loop has taken yet.
+struct ArrivingConnections {
+    private var count = 0
+    private var countByAddress: [IPAddressBits?: Int] = [:]
+
+    /// Counts a connection; false if there is no room, or its address has more than is left.
+    mutating func add(from address: IPAddressBits?, limit: Int) -> Bool {
+        let own = countByAddress[address, default: 0]
+        guard count < limit, own <= limit - count else { return false }
+        count += 1
+        countByAddress[address] = own + 1
+        return true
+    }
+
+    /// Counts a connection no longer.
+    mutating func remove(from address: IPAddressBits?) {
+        let left = countByAddress[address, default: 1] - 1
+        count -= 1
+        countByAddress[address] = left > 0 ? left : nil
+    }
+}

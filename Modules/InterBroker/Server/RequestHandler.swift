@@ -51,6 +51,12 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelInactive()
     }
 
+    func channelWritabilityChanged(context: ChannelHandlerContext) {
+        startNext()
+        updateTimer()
+        context.fireChannelWritabilityChanged()
+    }
+
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         close()
     }
@@ -92,9 +98,11 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
         return PeerRefusal(.badFrame, error.description)
     }
 
-    /// Handles the next request, unless one is being handled.
+    /// Handles the next request, unless one is being handled or the peer does not read its answers.
     private func startNext() {
-        guard running == nil, !isClosing, let frame = waiting.popFirst() else { return }
+        guard running == nil, !isClosing, context?.channel.isWritable == true,
+            let frame = waiting.popFirst()
+        else { return }
         if isReadWithheld {
             isReadWithheld = false
             context?.read()
@@ -134,6 +142,7 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 refuse(.badFrame, "bytes behind a RaftStream request")
                 return close()
             }
+            if let channel = context?.channel { shared.endsCalls(channel) }
             write(reply.outcome)
             handOver(to: acceptor, hello, header)
         }
@@ -189,7 +198,7 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func count() -> Bool {
         let bytes = waiting.reduce(decoder.pendingBytes) { $0 + $1.body.readableBytes }
         defer { countedBytes = bytes }
-        return shared.countBuffered(bytes - countedBytes)
+        return shared.countBuffered(bytes - countedBytes, own: bytes)
     }
 }
 
@@ -200,7 +209,8 @@ extension RequestHandler {
     ///
     /// The time for a request begins with its first byte, and further bytes do not extend it.
     private func updateTimer() {
-        let isBusy = running != nil || !waiting.isEmpty
+        // Requests that wait while none runs wait for the peer to read.
+        let isBusy = running != nil
         let isHalf = decoder.pendingBytes > 0
         if isBusy || isClosing {
             timer?.cancel()
