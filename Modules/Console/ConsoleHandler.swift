@@ -12,6 +12,7 @@ final class ConsoleHandler: ChannelInboundHandler {
     typealias OutboundOut = HTTPServerResponsePart
 
     private let metrics: MetricsRegistry
+    private let metricsAnswers: MetricsAnswers
     private let limits: ConsoleServer.Limits
     private let connections: ConsoleConnections
     private let health: @Sendable () -> HealthReport
@@ -33,12 +34,14 @@ final class ConsoleHandler: ChannelInboundHandler {
 
     init(
         metrics: MetricsRegistry,
+        metricsAnswers: MetricsAnswers,
         limits: ConsoleServer.Limits,
         connections: ConsoleConnections,
         routes: (any ConsoleRoutes)?,
         health: @escaping @Sendable () -> HealthReport
     ) {
         self.metrics = metrics
+        self.metricsAnswers = metricsAnswers
         self.limits = limits
         self.connections = connections
         self.routes = routes
@@ -73,7 +76,8 @@ final class ConsoleHandler: ChannelInboundHandler {
             guard let head else { return }
             let body = body
             (self.head, self.body) = (nil, [])
-            guard answerCount < Self.answersPerReadMax else {
+            // Answers that are not read must not pile up.
+            guard answerCount < Self.answersPerReadMax, context.channel.isWritable else {
                 let text = "too many requests at once\n"
                 return refuse(context, ConsoleResponse(status: 429, text: text))
             }
@@ -84,7 +88,7 @@ final class ConsoleHandler: ChannelInboundHandler {
             if let routes, !Self.ownPaths.contains(head.path) {
                 ask(routes, head, body, context)
             } else {
-                write(answer(head), to: head, context)
+                write(answer(head, on: context.eventLoop), to: head, context)
             }
         }
     }
@@ -164,7 +168,7 @@ final class ConsoleHandler: ChannelInboundHandler {
         write(answer, to: nil, context)
     }
 
-    private func answer(_ head: HTTPRequestHead) -> ConsoleResponse {
+    private func answer(_ head: HTTPRequestHead, on loop: any EventLoop) -> ConsoleResponse {
         guard head.path == "/" || Self.ownPaths.contains(head.path) else {
             return ConsoleResponse(status: 404, text: "there are /metrics and /health\n")
         }
@@ -172,9 +176,7 @@ final class ConsoleHandler: ChannelInboundHandler {
             return ConsoleResponse(status: 405, text: "only GET\n")
         }
         switch head.path {
-        case "/metrics":
-            let type = "text/plain; version=0.0.4; charset=utf-8"
-            return ConsoleResponse(type: type, text: metrics.prometheusText())
+        case "/metrics": return metricsAnswers.answer(on: loop)
         case "/health":
             let report = health()
             let status = report.isHealthy ? 200 : 503

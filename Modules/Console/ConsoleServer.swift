@@ -103,6 +103,7 @@ public final class ConsoleServer: Sendable {
         let (metrics, limits, routes, health) = (metrics, limits, routes, health)
         let gauge = connections
         let open = ConsoleConnections(countMax: limits.connectionsMax)
+        let metricsAnswers = MetricsAnswers(metrics)
         // The event loops are those of Raft.
         let handshakes = TLSHandshakeQueues()
         return ServerBootstrap(group: group)
@@ -132,6 +133,7 @@ public final class ConsoleServer: Sendable {
                     try channel.pipeline.syncOperations.addHandler(
                         ConsoleHandler(
                             metrics: metrics,
+                            metricsAnswers: metricsAnswers,
                             limits: limits,
                             connections: open,
                             routes: routes,

@@ -153,6 +153,27 @@ private final class Client {
         }
     }
 
+    @Test func `requests that come together get the same metrics`() async throws {
+        try await serve { port in
+            let both = ask(port, "GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n" + get("/metrics"))
+            #expect(both.split(separator: "HTTP/1.1 200 OK").count == 2)
+            #expect(!both.contains("path=\"/metrics\""), "the first one is not counted yet")
+            #expect(ask(port, get("/metrics")).contains("path=\"/metrics\""))
+        }
+    }
+
+    @Test func `who has not read a long answer gets no further one`() async throws {
+        metrics.counter(.httpRequests, ["path": String(repeating: "x", count: 8 << 20)]).add()
+        try await serve { port in
+            let client = try Client(port)
+            client.send("GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n" + get("/health"))
+            let refusals = metrics.counter(.httpRequests, ["path": "other", "status": "429"])
+            let served = metrics.counter(.httpRequests, ["path": "/health", "status": "200"])
+            while refusals.value + served.value == 0 { usleep(1_000) }
+            #expect(refusals.value == 1)
+        }
+    }
+
     @Test func `health is JSON with 200 or 503`() async throws {
         let json =
             #"{"healthy":true,"status":"serving: \"3\" partitions","broker_id":1,"leader":false,"#
