@@ -34,7 +34,14 @@ extension ClusterController {
                 message: error.message
             )
         }
-        return await Self.plan(request, store.metadata, configuration.partitionsPerBrokerMax)
+        // Many plans at once would take all threads, also those that answer heartbeats.
+        let earlier = lastPlan
+        let plan = Task {
+            _ = await earlier?.value
+            return await Self.plan(request, store.metadata, configuration.partitionsPerBrokerMax)
+        }
+        lastPlan = plan
+        return await plan.value
     }
 
     /// The broker that a request names, if the cluster has it or has decommissioned it.

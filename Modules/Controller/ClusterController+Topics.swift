@@ -13,6 +13,7 @@ extension ClusterController {
         let wait = min(.milliseconds(Int(max(0, request.timeoutMs))), configuration.topicWaitMax)
         let deadline = clock.now + wait
         await beginPlacing()
+        var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [CreatedTopic] = []
         var seen: Set<String> = []
         let doubled = request.topics.filter { !seen.insert($0.name).inserted }.map(\.name)
@@ -21,7 +22,9 @@ extension ClusterController {
                 if doubled.contains(topic.name) {
                     throw RequestFailure(.invalidRequest, "Topic '\(topic.name)' is named twice.")
                 }
-                results.append(try await create(topic, validateOnly: request.validateOnly))
+                results.append(
+                    try await create(topic, &placing, validateOnly: request.validateOnly)
+                )
             } catch {
                 results.append(
                     CreatedTopic(
@@ -41,6 +44,7 @@ extension ClusterController {
 
     private func create(
         _ topic: NewTopic,
+        _ placing: inout TopicPlacing,
         validateOnly: Bool
     ) async throws(RequestFailure) -> CreatedTopic {
         let metadata = store.metadata
@@ -56,11 +60,16 @@ extension ClusterController {
             assignments = given
         } else {
             let count = Int(topic.partitions)
-            assignments = try place(count, of: valid.name, replicas: replicas, metadata)
+            assignments = try await placing.place(
+                count,
+                of: valid.name,
+                replicas: replicas,
+                in: metadata
+            )
         }
         try Self.requireMajorities(assignments, metadata)
         // The topic with the groups' offsets is needed even on full brokers.
-        if !valid.name.isInternal { try checkCapacity(for: assignments, in: metadata) }
+        if !valid.name.isInternal { try placing.checkCapacity(for: assignments, in: metadata) }
         var created = CreatedTopic(
             name: topic.name,
             topicID: TopicID(.zero),
@@ -77,22 +86,8 @@ extension ClusterController {
             configs: valid.configs
         )
         try await commitForTopic(.createTopic(creation))
+        placing.created(assignments.count)
         return created
-    }
-
-    private func place(
-        _ partitions: Int,
-        of topic: TopicName,
-        replicas: Int,
-        _ metadata: ClusterMetadata
-    ) throws(RequestFailure) -> [[BrokerID]] {
-        var assigner = PartitionAssigner(metadata)
-        if !topic.isInternal { assigner.replicasMax = configuration.partitionsPerBrokerMax }
-        do throws(AssignmentError) {
-            return try assigner.assign(partitions: partitions, replicationFactor: replicas)
-        } catch {
-            throw RequestFailure(.invalidReplicationFactor, error.description)
-        }
     }
 
     /// Throws if the majority of a partition's copies would be on brokers that are offline.
@@ -222,10 +217,11 @@ extension ClusterController {
     ) async throws(Refusal) -> ControllerCreatePartitionsResponse {
         _ = try requireLeaderState()
         await beginPlacing()
+        var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [NamedResult] = []
         for topic in request.topics {
             do throws(RequestFailure) {
-                try await increase(topic, validateOnly: request.validateOnly)
+                try await increase(topic, &placing, validateOnly: request.validateOnly)
                 results.append(NamedResult(name: topic.name, errorCode: 0))
             } catch {
                 results.append(
@@ -244,6 +240,7 @@ extension ClusterController {
 
     private func increase(
         _ increase: PartitionIncrease,
+        _ placing: inout TopicPlacing,
         validateOnly: Bool
     ) async throws(RequestFailure) {
         let metadata = store.metadata
@@ -273,10 +270,15 @@ extension ClusterController {
             }
         } else {
             let replicas = topic.replicationFactor
-            assignments = try place(added, of: topic.name, replicas: replicas, metadata)
+            assignments = try await placing.place(
+                added,
+                of: topic.name,
+                replicas: replicas,
+                in: metadata
+            )
         }
         try Self.requireMajorities(assignments, metadata)
-        try checkCapacity(for: assignments, in: metadata)
+        try placing.checkCapacity(for: assignments, in: metadata)
         guard !validateOnly else { return }
         let creation = PartitionCreation(
             topicID: topic.topicID,
@@ -284,6 +286,7 @@ extension ClusterController {
             assignments: assignments
         )
         try await commitForTopic(.createPartitions(creation))
+        placing.created(added)
     }
 
     /// Throws if a topic cannot have so many partitions.

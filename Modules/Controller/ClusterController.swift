@@ -128,6 +128,8 @@ public actor ClusterController {
     /// Requests that wait until another request has placed its topics.
     private var isPlacing = false
     private var placementQueue: [CheckedContinuation<Void, Never>] = []
+    /// The plan that was asked for last; the next one waits for it.
+    var lastPlan: Task<ControllerBalanceClusterResponse, Never>?
 
     /// Makes a controller; `run` gives it events and time.
     public init(

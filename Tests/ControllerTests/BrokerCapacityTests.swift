@@ -23,6 +23,20 @@ import Testing
         #expect(try await world.createTopic("__consumer_offsets", partitions: 9).errorCode == 0)
     }
 
+    @Test(arguments: [true, false])
+    func `a request can try only so many partitions`(validateOnly: Bool) async throws {
+        let world = await World(partitionsPerBrokerMax: validateOnly ? 5_000 : 4)
+        try await world.registerAll()
+        let topics = (0..<500).map {
+            NewTopic(name: "t\($0)", partitions: 5_000, replicationFactor: 1)
+        }
+        let results = try await world.controller.createTopics(
+            ControllerCreateTopicsRequest(topics: topics, validateOnly: validateOnly)
+        ).topics
+        #expect(results.prefix(2).allSatisfy { $0.errorCode == (validateOnly ? 0 : 44) })
+        #expect(results.count { $0.errorCode == 44 && $0.message.contains("another one") } == 498)
+    }
+
     @Test func `new partitions go to the brokers that have room`() async throws {
         let world = await World(brokers: 6, partitionsPerBrokerMax: 4)
         try await world.registerAll(3)
