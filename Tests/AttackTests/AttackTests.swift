@@ -54,6 +54,12 @@ struct AttackTests {
         }
     }
 
+    @Test func `to the HTTP port`() async throws {
+        try await Self.attack("brokerd's HTTP port", brokers: 1) { cluster, _ in
+            (cluster.broker(1), \.consolePort, HTTPFrames(seed: Self.seed, topic: "victim"))
+        }
+    }
+
     private typealias Target = (
         server: ServerProcess, port: KeyPath<ServerProcess, UInt16>, source: any FrameSource
     )
@@ -121,4 +127,8 @@ struct AttackTests {
         }
         return id
     }
+}
+
+extension ServerProcess {
+    fileprivate var consolePort: UInt16 { UInt16(httpPort ?? 0) }
 }

@@ -15,7 +15,13 @@ struct AttackFrame: Sendable {
 protocol FrameSource: Sendable {
     /// Whether the frame at which the receiver closes the connection is answered, too.
     var isRefusalAnswered: Bool { get }
+    /// How many connections are open at once.
+    var linesMax: Int { get }
     func frame(_ number: Int) -> AttackFrame
+}
+
+extension FrameSource {
+    var linesMax: Int { 64 }
 }
 
 /// Sends frames over many connections at once.
@@ -32,7 +38,6 @@ struct FrameSender {
         var suspects: [Int]?
     }
 
-    private static let linesMax = 64
     private static let framesPerLine = 16
     /// After such a silence nothing more is expected on a connection: some requests wait.
     private static let silenceMax: Int64 = 50
@@ -52,7 +57,7 @@ struct FrameSender {
         var outcome = Outcome()
         func next() -> AttackFrame? { again.popLast() ?? coming.next().map(source.frame) }
         while true {
-            while lines.count < Self.linesMax {
+            while lines.count < source.linesMax {
                 let frames = Self.take(next: next) { again.append($0) }
                 guard !frames.isEmpty else { break }
                 guard let line = AttackLine(port: port, frames) else { break }
