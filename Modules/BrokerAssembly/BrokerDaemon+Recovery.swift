@@ -118,7 +118,7 @@ extension BrokerDaemon {
             manager: manager,
             // The first one keeps the metadata, and gives them to the others.
             journal: shard.number == 0 ? journal(on: loop) : nil,
-            controllers: LinkAccess(link: link, eventLoop: loop),
+            controllers: LinkAccess(link: link, eventLoop: loop, shardCount: shard.map.count),
             brokers: brokerLink(state, on: loop),
             metrics: BrokerMetrics(),
             logger: common.logger

@@ -6,20 +6,37 @@ public import NIOCore
 
 /// The handlers' way to the controllers: from the event loop into the link, and back.
 ///
+/// Each question takes one of the controller's connections, which heartbeats need, too. So those of
+/// clients take turns; the few of the broker itself do not wait behind them.
+///
 /// - Thread: the broker's event loop.
 public final class LinkAccess: ControllerAccess {
     private let link: ControllerLink
     private let eventLoop: any EventLoop
-    private var asking = 0
+    /// Changes that wait while no controller leads.
+    private let patientTurns: WorkTurns
+    /// The other questions of clients, such as those of an operator who wants to know why.
+    private let quickTurns: WorkTurns
     private var certificateAskers: [([ControllerCertificates]) -> Void] = []
 
-    /// Questions that wait for an answer; more are refused.
+    /// Questions that wait for an answer, of one address or for certificates; more are refused.
     private static let askingMax = 1_000
+    /// Questions of each kind that are with the controllers, all shards together.
+    static let underWayMax = 32
 
-    /// Makes the way for a broker that runs on this event loop.
-    public init(link: ControllerLink, eventLoop: any EventLoop) {
+    /// Makes the way for one of a broker's shards, which runs on this event loop.
+    public init(link: ControllerLink, eventLoop: any EventLoop, shardCount: Int = 1) {
         self.link = link
         self.eventLoop = eventLoop
+        func makeTurns() -> WorkTurns {
+            WorkTurns(
+                eventLoop: eventLoop,
+                underWayMax: max(4, LinkAccess.underWayMax / shardCount),
+                waitingPerAddressMax: LinkAccess.askingMax
+            )
+        }
+        patientTurns = makeTurns()
+        quickTurns = makeTurns()
     }
 
     /// What the link knows of the controllers.
@@ -42,13 +59,29 @@ public final class LinkAccess: ControllerAccess {
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
-        guard asking < Self.askingMax else {
-            return completion(.failure(Refusal("too many requests to the controllers")))
+        let end = NIODeadline.now() + time
+        guard let requester else { return send(request, for: nil, until: end, completion) }
+        let turns = time > .zero ? patientTurns : quickTurns
+        // A change is not begun when its client has given up.
+        let waitMax = time > .zero ? max(time, .seconds(1)) : WorkTurns.waitMax
+        turns.run(for: requester.address ?? "", within: waitMax) { [self] done in
+            send(request, for: requester, until: end) { result in
+                done()
+                completion(result)
+            }
+        } refused: {
+            completion(.failure(Refusal("too many requests to the controllers")))
         }
-        asking += 1
-        let bound = NIOLoopBound((self, completion), eventLoop: eventLoop)
-        let (link, end) = (link, NIODeadline.now() + time)
-        let eventLoop = eventLoop
+    }
+
+    private func send<Request: InterBrokerRequest>(
+        _ request: Request,
+        for requester: Requester?,
+        until end: NIODeadline,
+        _ completion: @escaping (Result<Request.Response, Refusal>) -> Void
+    ) {
+        let bound = NIOLoopBound(completion, eventLoop: eventLoop)
+        let (link, eventLoop) = (link, eventLoop)
         // The task ends when the answer comes or the deadline passes.
         Task {
             let result: Result<Request.Response, Refusal>
@@ -61,11 +94,7 @@ public final class LinkAccess: ControllerAccess {
                     result = .failure(Refusal("\(error)"))
                 }
             }
-            eventLoop.execute {
-                let (access, completion) = bound.value
-                access.asking -= 1
-                completion(result)
-            }
+            eventLoop.execute { bound.value(result) }
         }
     }
 

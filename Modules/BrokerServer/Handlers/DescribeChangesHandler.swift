@@ -28,7 +28,7 @@ enum DescribeChangesHandler {
             after: MetadataVersion(UInt64(max(0, body.afterVersion))),
             since: body.since
         )
-        controllers.ask(question) { result in
+        controllers.ask(question, for: request.requester) { result in
             switch result {
             case .failure(let refusal): answer(failure(refusal.description))
             case .success(let page): answer(describe(page))

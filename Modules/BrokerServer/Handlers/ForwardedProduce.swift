@@ -36,6 +36,8 @@ struct ForwardedProduce: Sendable {
     let acknowledgement: Acknowledgement
     /// The client's connection, by which its batches keep their order.
     let client: ObjectIdentifier
+    /// The client's address.
+    let address: String
 }
 
 extension ProduceTable {
@@ -59,7 +61,8 @@ extension ProduceTable {
             transactionalID: requests[number].transactionalID,
             acks: requests[number].acks,
             acknowledgement: acknowledgement,
-            client: ObjectIdentifier(request.connection)
+            client: ObjectIdentifier(request.connection),
+            address: request.connection.peer
         )
         shard.others.send(.produce(produce), to: shard.others.map.shard(of: group))
     }
@@ -68,6 +71,7 @@ extension ProduceTable {
     func open(_ produce: ForwardedProduce) -> Int {
         let number = takeRequest(nil)
         requests[number].origin = produce.origin
+        requests[number].forwardedAddress = produce.address
         requests[number].version = produce.version
         requests[number].transactionalID = produce.transactionalID
         requests[number].acks = produce.acks
@@ -75,6 +79,12 @@ extension ProduceTable {
         let part = addPart(to: number)
         parts[part].records = produce.records
         return part
+    }
+
+    /// The address of the client that has sent a batch, to this shard or to another one.
+    func address(of part: Int) -> String {
+        let number = parts[part].request
+        return requests[number].request?.connection.peer ?? requests[number].forwardedAddress
     }
 
     /// Tells the other shard what became of its batch.

@@ -50,6 +50,7 @@ enum ListOffsetsHandler {
         let count = body.topics.reduce(0) { $0 + $1.partitions.count }
         let pending = PendingAnswers<Finding>(count: count) { answer(request, body, $0) }
         let readsCommitted = body.isolationLevel == 1
+        let address = request.connection.peer
         var place = 0
         var named = NamedPartitions()
         for topic in body.topics {
@@ -73,7 +74,9 @@ enum ListOffsetsHandler {
                             let error = broker.absenceError(name, wanted.partitionIndex)
                             return answer(.failed(error))
                         }
-                        look(up: wanted, in: partition, version, readsCommitted, answer)
+                        takeTurn(for: wanted, of: address, broker, answer) { found in
+                            look(up: wanted, in: partition, version, readsCommitted, found)
+                        }
                     },
                     then: { pending.settle(settled, $0) }
                 )
@@ -81,6 +84,27 @@ enum ListOffsetsHandler {
             }
         }
         pending.started()
+    }
+
+    /// Looks at once for what is in memory, and for times when it is the address's turn.
+    private static func takeTurn(
+        for wanted: Wanted,
+        of address: String,
+        _ broker: Broker,
+        _ answer: @escaping (Finding) -> Void,
+        _ look: @escaping (_ found: @escaping (Finding) -> Void) -> Void
+    ) {
+        guard wanted.timestamp >= 0 || wanted.timestamp == Special.maxTimestamp.rawValue else {
+            return look(answer)
+        }
+        broker.shard.searches.run(for: address) { done in
+            look { finding in
+                answer(finding)
+                done()
+            }
+        } refused: {
+            answer(.failed(.requestTimedOut))
+        }
     }
 
     private static func look(

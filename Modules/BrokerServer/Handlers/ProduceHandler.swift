@@ -170,7 +170,8 @@ private struct PartitionProduce {
             return append(records, header, result, to: partition)
         }
         let group = partition.identity.group
-        broker.shard.inspector.inspect(batch, of: client) { result in
+        broker.shard.inspector.inspect(batch, of: client, from: produces.address(of: part)) {
+            result in
             // The partition may have gone meanwhile.
             guard let partition = broker.shard.table.partition(of: group) else {
                 broker.shard.inspector.release(result.bytesMade)
@@ -187,7 +188,12 @@ private struct PartitionProduce {
         to partition: Partition
     ) {
         switch inspected {
-        case .failure(let refusal): produces.fail(part, refusal)
+        case .failure(let refusal):
+            // The producer's next batches are on their way, and must not be taken for a gap.
+            if refusal.error.isRetriable, let producer = ProducerBatch(header) {
+                partition.recentRejections.note(producer)
+            }
+            produces.fail(part, refusal)
         case .success(let admitted):
             var batch = CheckedBatch(
                 records: admitted.recompressed ?? records,

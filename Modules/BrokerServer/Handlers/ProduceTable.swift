@@ -51,6 +51,8 @@ final class ProduceTable {
         var request: KafkaRequest?
         /// Where such a batch has come from.
         var origin: ForwardedProduce.Origin?
+        /// The address of its client.
+        var forwardedAddress = ""
         var acks: Int16 = 0
         var timeout: Int32 = 0
         /// Of the request.
@@ -76,6 +78,10 @@ final class ProduceTable {
         var throttleTimeMs: Int32 = 0
         /// Whether the memory of the partitions counts as its client's.
         var hasCountedParts = false
+        /// The memory that its batches hold.
+        var bytes = 0
+        /// Whether that still counts as its client's, though its time is over.
+        var isOverdue = false
     }
 
     unowned let shard: Shard
@@ -86,7 +92,7 @@ final class ProduceTable {
     private var freeRequest = -1
     /// How many requests have a place.
     private(set) var count = 0
-    private var timeouts = ProduceTimeouts()
+    var timeouts = ProduceTimeouts()
 
     /// Larger tables are not kept once they are empty.
     private static let sparePartsMax = 8192
@@ -106,6 +112,7 @@ extension ProduceTable {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) -> Int {
         let number = takeRequest(request)
+        requests[number].bytes = request.part == nil ? request.memory : reader.rest.readableBytes
         do throws(KafkaCodecError) {
             try read(number, request, &reader)
         } catch {
@@ -167,15 +174,6 @@ extension ProduceTable {
         }
     }
 
-    /// Everything was handed to the partitions: answers now, or waits until the deadline.
-    func started(_ number: Int) {
-        requests[number].isStarted = true
-        if requests[number].missing == 0 { return answer(number) }
-        // Without acks nobody waits, and the only answer would be a closed connection.
-        guard requests[number].acks != 0 else { return }
-        timeouts.add(number, after: .milliseconds(Int64(max(0, requests[number].timeout))))
-    }
-
     /// Refuses the whole request.
     func failAll(_ number: Int, _ error: KafkaError, _ message: String? = nil) {
         var part = requests[number].first
@@ -185,11 +183,6 @@ extension ProduceTable {
             part = next
         }
         started(number)
-    }
-
-    /// Answers the requests whose time is over: what has not ended may or may not be written.
-    func expire(at now: NIODeadline) {
-        while let number = timeouts.takeExpired(at: now) { answer(number) }
     }
 }
 
@@ -338,7 +331,7 @@ extension ProduceTable {
 // MARK: Answers
 
 extension ProduceTable {
-    private func answer(_ number: Int) {
+    func answer(_ number: Int) {
         timeouts.remove(number)
         requests[number].isAnswered = true
         if let origin = requests[number].origin { return sendBack(number, to: origin) }
@@ -479,6 +472,7 @@ extension ProduceTable {
     private func freeIfDone(_ number: Int) {
         guard requests[number].missing == 0, requests[number].isWritten else { return }
         uncountParts(of: number)
+        uncountOverdue(number)
         var part = requests[number].first
         while part >= 0 {
             let (next, generation) = (parts[part].next, parts[part].generation)

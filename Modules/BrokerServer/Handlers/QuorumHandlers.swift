@@ -136,9 +136,9 @@ extension QuorumHandlers {
             return answer(failure(.requestTimedOut, "this broker has no controllers"))
         }
         guard name == topic else {
-            return describeCopies(of: name, partitions[0], controllers, answer)
+            return describeCopies(of: name, partitions[0], controllers, request.requester, answer)
         }
-        controllers.ask(DescribeControllersRequest()) { result in
+        controllers.ask(DescribeControllersRequest(), for: request.requester) { result in
             switch result {
             case .failure(let refusal):
                 answer(failure(.requestTimedOut, refusal.description))
@@ -152,6 +152,7 @@ extension QuorumHandlers {
         of topic: String,
         _ partition: Int32,
         _ controllers: any ControllerAccess,
+        _ requester: Requester,
         _ answer: @escaping (DescribeQuorumResponse) -> Void
     ) {
         let question = RecoverPartitionRequest(
@@ -159,7 +160,7 @@ extension QuorumHandlers {
             partitionID: PartitionID(partition),
             recovers: false
         )
-        controllers.ask(question) { result in
+        controllers.ask(question, for: requester) { result in
             switch result {
             case .failure(let refusal): answer(failure(.requestTimedOut, refusal.description))
             case .success(let response) where response.errorCode != 0:

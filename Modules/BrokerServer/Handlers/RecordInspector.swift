@@ -1,11 +1,17 @@
+import Compression
 import DequeModule
 import Disk
 import FoundationEssentials
+import Model
 import NIOCore
 import RecordBatch
 
 /// Looks into batches before they enter the log: into small plain ones at once, into others on a
 /// thread that does nothing else, which also compresses them as their topic wants.
+///
+/// That thread does only as much work as the bytes of a batch pay for. A *dense* batch, whose
+/// records are far longer than itself, goes to a second thread, where addresses take turns. So 2 KB
+/// that hold 64 MiB delay nobody who sends usual data.
 ///
 /// - Thread: the broker's event loop, on which completions come too.
 /// - Invariant: the batches of one connection are completed in the order in which they came, since
@@ -28,6 +34,17 @@ final class RecordInspector {
         }
 
         fileprivate var result: Inspected { rules.admit(bytes, header, now: now) }
+
+        /// The same for a usual batch; nil for a dense one.
+        fileprivate var usualResult: Inspected? {
+            let limit = bytes.readableBytes * RecordInspector.usualRatioMax
+            guard limit < rules.decompressedBytesMax else { return result }
+            var narrow = self
+            narrow.rules.decompressedBytesMax = limit
+            let found = narrow.result
+            guard case .failure(let refusal) = found else { return found }
+            return refusal == ProduceRefusal(CompressionError.tooLarge(limit: limit)) ? nil : found
+        }
 
         /// Whether new bytes may be made of it, perhaps far more than it has.
         fileprivate var mayChange: Bool {
@@ -53,27 +70,49 @@ final class RecordInspector {
 
     private struct Waiting {
         var batch: Batch
+        /// Of its client.
+        var address: String
+        /// From then on it is refused.
+        var end: NIODeadline
         var completion: Completion
+    }
+
+    /// Batches of one connection that a thread looks into in one go.
+    private struct Turn: Sendable {
+        var batches: [Batch] = []
+        /// Whether new bytes may be made of one of them.
+        var compresses = false
     }
 
     /// The largest plain batch that the event loop looks into: half a millisecond at worst.
     static let lightBytesMax = 256 << 10
     /// How much of one connection is looked into, or made, before it is the next one's turn.
     static let turnBytesMax = 1 << 20
+    /// A batch is dense if its records are more than so many times as long as itself.
+    static let usualRatioMax = 64
+    /// What is said of a batch that has waited for too long; clients send it again.
+    private static let lateness = ProduceRefusal(
+        .requestTimedOut,
+        "too many compressed batches wait to be checked"
+    )
 
     private let eventLoop: any EventLoop
     private let executor: any DiskExecutor
+    private let makeDenseExecutor: () -> any DiskExecutor
+    /// Started by the first dense batch.
+    private lazy var denseExecutor = makeDenseExecutor()
+    private let denseTurns: WorkTurns
     /// While recompressed batches take so many bytes, no others are made.
     ///
     /// A short request may become gigabytes, which no limit for requests holds back.
     private let madeBytesMax: Int
     /// After how long another connection has its turn: a short batch may take long to decompress.
     private let turnTimeMax: Duration
-    /// By connection; those at the front are with the thread.
+    /// By connection; those at the front are with a thread.
     private var queues: [ObjectIdentifier: Deque<Waiting>] = [:]
     /// What recompressed batches take that were not released yet.
     private var madeBytes = 0
-    /// Whether the thread has a turn in which it compresses.
+    /// Whether the first thread has a turn in which it compresses.
     private var isCompressing = false
     /// Connections that have batches to recompress and wait for their turn, in order.
     private var paused: Deque<ObjectIdentifier> = []
@@ -81,11 +120,14 @@ final class RecordInspector {
     init(
         eventLoop: any EventLoop,
         executor: any DiskExecutor,
+        denseExecutor: @autoclosure @escaping () -> any DiskExecutor,
         madeBytesMax: Int = 32 << 20,
         turnTimeMax: Duration = .milliseconds(50)
     ) {
         self.eventLoop = eventLoop
         self.executor = executor
+        self.makeDenseExecutor = denseExecutor
+        self.denseTurns = WorkTurns(eventLoop: eventLoop, underWayMax: 1)
         self.madeBytesMax = madeBytesMax
         self.turnTimeMax = turnTimeMax
     }
@@ -108,10 +150,13 @@ final class RecordInspector {
     func inspect(
         _ batch: Batch,
         of connection: ObjectIdentifier,
+        from address: String = "",
         completion: @escaping Completion
     ) {
         if let result = inspectAtOnce(batch, of: connection) { return completion(result) }
-        queues[connection, default: []].append(Waiting(batch: batch, completion: completion))
+        let end = eventLoop.now + WorkTurns.waitMax
+        let waiting = Waiting(batch: batch, address: address, end: end, completion: completion)
+        queues[connection, default: []].append(waiting)
         if queues[connection]?.count == 1 { beginTurn(of: connection) }
     }
 
@@ -129,53 +174,82 @@ final class RecordInspector {
         if !tryTurn(of: connection, isNext: paused.isEmpty) { paused.append(connection) }
     }
 
-    /// Hands a connection's next batches to the thread; false if some of them have to wait.
-    private func tryTurn(of connection: ObjectIdentifier, isNext: Bool) -> Bool {
-        var turn: [Batch] = []
+    private func nextTurn(of connection: ObjectIdentifier) -> Turn {
+        var turn = Turn()
         var bytes = 0
-        var compresses = false
         for waiting in queues[connection] ?? [] {
             let batch = waiting.batch
             bytes += batch.bytes.readableBytes
-            guard turn.isEmpty || bytes <= Self.turnBytesMax else { break }
-            turn.append(batch)
-            compresses = compresses || batch.mayChange
+            guard turn.batches.isEmpty || bytes <= Self.turnBytesMax else { break }
+            turn.batches.append(batch)
+            turn.compresses = turn.compresses || batch.mayChange
         }
+        return turn
+    }
+
+    /// Hands a connection's next batches to the first thread; false if some of them have to wait.
+    private func tryTurn(of connection: ObjectIdentifier, isNext: Bool) -> Bool {
+        let turn = nextTurn(of: connection)
+        let compresses = turn.compresses
         if compresses {
             guard isNext, !isCompressing, madeBytes < madeBytesMax else { return false }
             isCompressing = true
         }
-        let inspector = NIOLoopBound(self, eventLoop: eventLoop)
-        executor.run { [eventLoop, turn, compresses, turnTimeMax] in
-            let results = Self.look(into: turn, atMost: turnTimeMax)
-            eventLoop.execute {
-                inspector.value.endTurn(of: connection, results, compressed: compresses)
-            }
+        look(into: turn, mayBeDense: false) { [self] results, isNextDense in
+            complete(results, of: connection)
+            if compresses { isCompressing = false }
+            goOn(with: connection, isNextDense: isNextDense)
         }
         return true
     }
 
-    /// Looks into the first batch and as many others as there is time for.
-    private static func look(into turn: [Batch], atMost timeMax: Duration) -> [Inspected] {
-        let end = ContinuousClock.now + timeMax
-        var results: [Inspected] = []
-        var bytesMade = 0
-        for batch in turn {
-            // What is left comes with the next turn.
-            guard results.isEmpty || bytesMade < turnBytesMax && ContinuousClock.now < end
-            else { break }
-            let result = batch.result
-            bytesMade += result.bytesMade
-            results.append(result)
+    /// Hands them to the second thread, when it is their address's turn.
+    private func beginDenseTurn(of connection: ObjectIdentifier, from address: String) {
+        denseTurns.run(for: address) { [self] done in
+            let turn = nextTurn(of: connection)
+            guard !turn.compresses || madeBytes < madeBytesMax else {
+                paused.append(connection)
+                return done()
+            }
+            look(into: turn, mayBeDense: true) { [self] results, _ in
+                complete(results, of: connection)
+                goOn(with: connection)
+                done()
+            }
+        } refused: { [self] in
+            complete([.failure(Self.lateness)], of: connection)
+            goOn(with: connection)
         }
-        return results
     }
 
-    private func endTurn(
-        of connection: ObjectIdentifier,
-        _ results: [Inspected],
-        compressed: Bool
+    /// Has a thread look into the first batch and as many others as there is time for.
+    private func look(
+        into turn: Turn,
+        mayBeDense: Bool,
+        then take: @escaping (_ results: [Inspected], _ isNextDense: Bool) -> Void
     ) {
+        let bound = NIOLoopBound(take, eventLoop: eventLoop)
+        (mayBeDense ? denseExecutor : executor).run { [eventLoop, turnTimeMax] in
+            let end = ContinuousClock.now + turnTimeMax
+            var results: [Inspected] = []
+            var bytesMade = 0
+            for batch in turn.batches {
+                // What is left comes with the next turn.
+                let hasRoom = bytesMade < RecordInspector.turnBytesMax
+                guard results.isEmpty || hasRoom && ContinuousClock.now < end
+                else { break }
+                guard let result = mayBeDense ? batch.result : batch.usualResult else {
+                    return eventLoop.execute { [results] in bound.value(results, true) }
+                }
+                bytesMade += result.bytesMade
+                results.append(result)
+            }
+            eventLoop.execute { [results] in bound.value(results, false) }
+        }
+    }
+
+    /// Tells what has become of the first batches of a connection.
+    private func complete(_ results: [Inspected], of connection: ObjectIdentifier) {
         // What was made counts before anything of it can be released.
         madeBytes += results.reduce(0) { $0 + $1.bytesMade }
         for result in results {
@@ -184,11 +258,23 @@ final class RecordInspector {
             waiting.completion(result)
             queues[connection]?.removeFirst()
         }
-        if compressed { isCompressing = false }
-        if queues[connection]?.isEmpty == true {
-            queues[connection] = nil
+    }
+
+    /// Begins the next turn of a connection, and of those that have waited for its last one.
+    private func goOn(with connection: ObjectIdentifier, isNextDense: Bool = false) {
+        // Otherwise a few megabytes would hold their memory, and a thread, for hours.
+        let now = eventLoop.now
+        while let first = queues[connection]?.first, first.end <= now {
+            complete([.failure(Self.lateness)], of: connection)
+        }
+        if let address = queues[connection]?.first?.address {
+            if isNextDense {
+                beginDenseTurn(of: connection, from: address)
+            } else {
+                beginTurn(of: connection)
+            }
         } else {
-            beginTurn(of: connection)
+            queues[connection] = nil
         }
         beginPaused()
     }

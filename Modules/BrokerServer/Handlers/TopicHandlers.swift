@@ -20,6 +20,8 @@ enum TopicHandlers {
         guard !topics.isEmpty, let controllers = broker.controllers else {
             return answer(broker, request, body, refused, [:])
         }
+        // A trial can be repeated without end, and its answer is a hundred times as long as it is.
+        if body.validateOnly { request.connection.holdBack(behind: request) }
         let timeout = TimeAmount.timeout(body.timeoutMs)
         let order = ControllerCreateTopicsRequest(
             topics: topics,
@@ -173,6 +175,8 @@ enum TopicHandlers {
         _ created: [String: CreatedTopic]
     ) {
         let access = request.access
+        // One long trial could ask for a gigabyte of settings.
+        let tellsSettings = !body.validateOnly || request.part == nil
         var response = CreateTopicsResponse()
         if refused.values.contains(where: { $0.0 == .throttlingQuotaExceeded }) {
             response.throttleTimeMs = request.mutationWait
@@ -190,7 +194,8 @@ enum TopicHandlers {
                 if access.operations(on: .topic(topic.name)).contains(.describeConfigs) {
                     answer.numPartitions = created.partitions
                     answer.replicationFactor = created.replicationFactor
-                    answer.configs = created.errorCode == 0 ? settings(of: topic, broker) : []
+                    answer.configs =
+                        created.errorCode == 0 && tellsSettings ? settings(of: topic, broker) : []
                 } else {
                     answer.topicConfigErrorCode = KafkaError.topicAuthorizationFailed.rawValue
                 }

@@ -316,7 +316,7 @@ extension KafkaConnection {
         }
     }
 
-    /// Nothing more is dispatched before this request is answered, since that happens in parts.
+    /// Nothing more is dispatched before this request is answered, in parts or at length.
     func holdBack(behind request: KafkaRequest) { longSlot = request.slot }
 }
 

@@ -1,4 +1,3 @@
-import DequeModule
 import Metadata
 import Model
 import NIOCore
@@ -52,15 +51,15 @@ final class LoginChecks {
     static let waitingPerAddressMax = 2_000
 
     private let background: BackgroundWork
-    private var waiting: [String: Deque<Check>] = [:]
-    /// The addresses with waiting checks; the first one is next.
-    private var turns: Deque<String> = []
-    private(set) var count = 0
+    private var waiting = AddressQueue<Check>()
     private var isBusy = false
 
     init(eventLoop: any EventLoop) {
         background = BackgroundWork(name: "logins", eventLoop: eventLoop)
     }
+
+    /// How many checks wait.
+    var count: Int { waiting.count }
 
     /// Makes a check when its turn comes; false if too many wait.
     ///
@@ -73,7 +72,7 @@ final class LoginChecks {
         check: @escaping @Sendable () -> Result,
         then take: @escaping (Result?) -> Void
     ) -> Bool {
-        let own = waiting[address]?.count ?? 0
+        let own = waiting.count(for: address)
         guard count < Self.waitingMax, own < Self.waitingPerAddressMax else { return false }
         let background = background
         let new = Check(
@@ -89,24 +88,13 @@ final class LoginChecks {
             },
             giveUp: { take(nil) }
         )
-        count += 1
-        if waiting[address] == nil { turns.append(address) }
-        waiting[address, default: []].append(new)
+        waiting.append(new, for: address)
         beginNext()
         return true
     }
 
     private func beginNext() {
-        while !isBusy, let address = turns.popFirst() {
-            guard let check = waiting[address]?.popFirst() else {
-                preconditionFailure("\(address) has a turn and nothing to do")
-            }
-            if waiting[address]?.isEmpty == true {
-                waiting[address] = nil
-            } else {
-                turns.append(address)
-            }
-            count -= 1
+        while !isBusy, let check = waiting.popFirst() {
             guard check.isWanted() else {
                 check.giveUp()
                 continue

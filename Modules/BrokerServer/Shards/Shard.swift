@@ -35,8 +35,11 @@ final class Shard {
     lazy var inspector = RecordInspector(
         eventLoop: eventLoop,
         executor: ThreadExecutor(name: "records"),
+        denseExecutor: ThreadExecutor(name: "dense records"),
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
     )
+    /// Searches by time: each reads and decompresses a batch, on the thread that fetches need.
+    private(set) lazy var searches = WorkTurns(eventLoop: eventLoop, underWayMax: 4)
     /// What answers the requests of consumer groups.
     private(set) lazy var coordinator = ConsumerGroupCoordinator(self)
     /// What coordinates transactions; the broker sets it before there are partitions.

@@ -16,6 +16,8 @@ import Testing
         let refusalsLeft: Atomic<Int>
         let losesAnswers: Bool
         let orders = Atomic(0)
+        /// Requests for new topics, which are never answered.
+        let creations = Mutex<[UnsafeContinuation<Void, Never>]>([])
 
         init(refusals: Int, losesAnswers: Bool = false) {
             refusalsLeft = Atomic(refusals)
@@ -37,6 +39,11 @@ import Testing
             )
             found.clusterID = TestController.cluster
             if let answer = found as? Request.Response { return answer }
+            if request is ControllerCreateTopicsRequest {
+                await withUnsafeContinuation { (call: UnsafeContinuation<Void, Never>) in
+                    creations.withLock { $0.append(call) }
+                }
+            }
             orders.add(1, ordering: .relaxed)
             guard !losesAnswers,
                 let answer = ControllerDeleteTopicsResponse(topics: []) as? Request.Response
@@ -51,9 +58,12 @@ import Testing
     }
 
     /// Asks the controller for a change; nil if it is made, else the reason.
+    ///
+    /// - Parameter before: asks for other things first.
     private static func ask(
         _ controller: Controller,
-        waiting time: TimeAmount
+        waiting time: TimeAmount,
+        before: @escaping @Sendable (any ControllerAccess) -> Void = { _ in }
     ) async throws -> String? {
         let broker = try await TestBroker.start()
         let (files, executor) = (MemoryFiles(), ThreadExecutor(name: "state"))
@@ -73,6 +83,7 @@ import Testing
         let reason = await broker.reference.wait {
             (broker, done: @escaping @Sendable (String) -> Void) in
             let access: any ControllerAccess = LinkAccess(link: link, eventLoop: broker.eventLoop)
+            before(access)
             access.ask(ControllerDeleteTopicsRequest(topics: []), for: nil, waiting: time) {
                 guard case .failure(let refusal) = $0 else { return done("") }
                 done(refusal.description)
@@ -98,5 +109,19 @@ import Testing
         let controller = Controller(refusals: 15, losesAnswers: true)
         #expect(try await Self.ask(controller, waiting: .seconds(30)) != nil)
         #expect(controller.orders.load(ordering: .relaxed) == 1)
+    }
+
+    @Test func `clients get only some connections, and the broker does not wait for them`()
+        async throws
+    {
+        let controller = Controller(refusals: 0)
+        let reason = try await Self.ask(controller, waiting: .zero) { access in
+            let client = Requester(.anonymous, address: "10.0.0.7")
+            for _ in 0..<1_100 {
+                access.ask(ControllerCreateTopicsRequest(topics: []), for: client) { _ in }
+            }
+        }
+        #expect(reason == nil)
+        #expect(controller.creations.withLock { $0.count } <= LinkAccess.underWayMax)
     }
 }

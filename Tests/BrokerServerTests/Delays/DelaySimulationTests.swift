@@ -42,7 +42,11 @@ private final class DelaySimulation: SimulatedCluster {
 
     override func started(_ broker: Broker) {
         broker.shard.delays.now = { [unowned self] in clock }
-        broker.shard.inspector = RecordInspector(eventLoop: broker.eventLoop, executor: AtOnce())
+        broker.shard.inspector = RecordInspector(
+            eventLoop: broker.eventLoop,
+            executor: AtOnce(),
+            denseExecutor: AtOnce()
+        )
     }
 
     /// Now and then the followers get a note without its batch, and their leader falls.

@@ -92,6 +92,26 @@ import Testing
         #expect(try manual.produced(on: client).isEmpty)
     }
 
+    @Test(arguments: [false, true])
+    func `a short timeout does not free the memory of a batch`(isStuck: Bool) throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let client = try manual.connect()
+        var hasty = request([topic("t", [(0, testBatch([String(repeating: "a", count: 50_000)]))])])
+        hasty.timeoutMs = 1
+        manual.receive(TestClient.frame(.produce, 9, hasty), on: client)
+        manual.broker.shard.produces.expire(at: .now() + .seconds(1))
+        manual.loop.run()
+        #expect(try manual.produced(on: client).count == 1)
+        #expect(manual.broker.memory.held > 50_000)
+        if isStuck {
+            manual.broker.shard.produces.expire(at: .now() + .seconds(1) + WorkTurns.waitMax)
+            #expect(manual.broker.memory.held == 0)
+        }
+        manual.settle()
+        #expect(manual.broker.memory.held == 0 && manual.broker.shard.produces.count == 0)
+    }
+
     @Test func `what a request takes in the table counts as its client's`() throws {
         let manual = try ManualBroker()
         manual.createTopic("t")

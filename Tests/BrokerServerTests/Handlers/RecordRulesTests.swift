@@ -177,16 +177,33 @@ func testBatch(
     private let loop = EmbeddedEventLoop()
     private let thread = ManualExecutor()
 
+    /// - Parameter dense: its second thread; by default it has only one.
+    private func makeInspector(
+        dense: ManualExecutor? = nil,
+        madeBytesMax: Int = 32 << 20,
+        turnTimeMax: Duration = .milliseconds(50)
+    ) -> RecordInspector {
+        let dense = dense ?? thread
+        return RecordInspector(
+            eventLoop: loop,
+            executor: thread,
+            denseExecutor: dense,
+            madeBytesMax: madeBytesMax,
+            turnTimeMax: turnTimeMax
+        )
+    }
+
     private func inspect(
         _ inspector: RecordInspector,
         _ buffer: ByteBuffer,
         of connection: Connection,
+        from address: String = "",
         rules: RecordRules = RecordRules(),
         _ completion: @escaping (ProduceRefusal?) -> Void
     ) throws {
         let header = try #require(buffer.withUnsafeReadableBytes { RecordBatchHeader($0) })
         let batch = RecordInspector.Batch(buffer, header, rules)
-        inspector.inspect(batch, of: ObjectIdentifier(connection)) { result in
+        inspector.inspect(batch, of: ObjectIdentifier(connection), from: address) { result in
             switch result {
             case .success: completion(nil)
             case .failure(let refusal): completion(refusal)
@@ -195,20 +212,76 @@ func testBatch(
     }
 
     @Test func `short batches that become long ones take several turns`() throws {
-        let inspector = RecordInspector(
-            eventLoop: loop,
-            executor: thread,
-            turnTimeMax: .seconds(999)
-        )
+        let inspector = makeInspector(turnTimeMax: .seconds(999))
         var rules = RecordRules()
         rules.codec = CompressionCodec.none
         let zeros = String(repeating: "0", count: RecordInspector.turnBytesMax)
-        #expect(try order(inspector, testBatch([zeros], codec: .zstd), rules) == [0, 1, 9, 2])
+        #expect(try order(inspector, testBatch([zeros], codec: .snappy), rules) == [0, 1, 9, 2])
+    }
+
+    private func denseBatch() throws -> ByteBuffer {
+        try testBatch([String(repeating: "0", count: 100_000)], codec: .zstd)
+    }
+
+    @Test func `dense batches delay no usual ones, and their addresses take turns`() throws {
+        let second = ManualExecutor()
+        let inspector = makeInspector(dense: second, turnTimeMax: .seconds(999))
+        let connections = (0..<6).map { _ in Connection() }
+        let (dense, usual) = (try denseBatch(), try testBatch(["x"], codec: .zstd))
+        var done: [Int] = []
+        func send(_ batch: ByteBuffer, _ number: Int, on place: Int, from address: String) throws {
+            try inspect(inspector, batch, of: connections[place], from: address) { refusal in
+                #expect(refusal == nil)
+                done.append(number)
+            }
+        }
+        for place in 0..<4 { try send(dense, place, on: place, from: "greedy") }
+        try send(dense, 4, on: 4, from: "modest")
+        try send(usual, 40, on: 4, from: "modest")
+        try send(usual, 5, on: 5, from: "greedy")
+        while thread.runOne() { loop.run() }
+        #expect(done == [5])
+        while second.runOne() || thread.runOne() { loop.run() }
+        #expect(done == [5, 0, 1, 4, 40, 2, 3])
+    }
+
+    @Test func `batches that have waited for too long are refused without a look`() throws {
+        let second = ManualExecutor()
+        let inspector = makeInspector(dense: second, turnTimeMax: .zero)
+        let connections = [Connection(), Connection()]
+        var errors: [KafkaError?] = []
+        for connection in connections + connections {
+            try inspect(inspector, try denseBatch(), of: connection) { errors.append($0?.error) }
+        }
+        while thread.runOne() { loop.run() }
+        loop.advanceTime(by: WorkTurns.waitMax)
+        while second.runOne() || thread.runOne() { loop.run() }
+        #expect(errors == [nil, .requestTimedOut, .requestTimedOut, .requestTimedOut])
+        try inspect(inspector, testBatch(["x"]), of: connections[1]) { errors = [$0?.error] }
+        #expect(errors == [nil], "nothing waits any more")
+    }
+
+    @Test func `a dense batch is recompressed when there is memory for it`() throws {
+        let inspector = makeInspector(madeBytesMax: 1)
+        var rules = RecordRules()
+        rules.codec = .lz4
+        let connections = [Connection(), Connection()]
+        var count = 0
+        for connection in connections {
+            try inspect(inspector, try denseBatch(), of: connection, rules: rules) { refusal in
+                if refusal == nil { count += 1 }
+            }
+        }
+        while thread.runOne() { loop.run() }
+        #expect(count == 1)
+        inspector.release(1 << 20)
+        while thread.runOne() { loop.run() }
+        #expect(count == 2)
     }
 
     @Test func `what comes behind a heavy batch waits for it, and other connections do not`() throws
     {
-        let inspector = RecordInspector(eventLoop: loop, executor: thread)
+        let inspector = makeInspector()
         let (first, second) = (Connection(), Connection())
         var done: [String] = []
         let heavy = try testBatch(["a"], codec: .gzip)
@@ -250,16 +323,16 @@ func testBatch(
 
     @Test func `a turn ends after its time, however short its batches are`() throws {
         let batch = try testBatch(["x"], codec: .zstd)
-        let patient = RecordInspector(eventLoop: loop, executor: thread, turnTimeMax: .seconds(999))
+        let patient = makeInspector(turnTimeMax: .seconds(999))
         #expect(try order(patient, batch) == [0, 1, 2, 9])
-        let strict = RecordInspector(eventLoop: loop, executor: thread, turnTimeMax: .zero)
+        let strict = makeInspector(turnTimeMax: .zero)
         #expect(try order(strict, batch) == [0, 1, 9, 2])
     }
 
     @Test func `batches are recompressed while there is memory for them, and checked always`()
         throws
     {
-        let inspector = RecordInspector(eventLoop: loop, executor: thread, madeBytesMax: 1)
+        let inspector = makeInspector(madeBytesMax: 1)
         var rules = RecordRules()
         rules.codec = .lz4
         let batch = try testBatch(["x"], codec: .gzip)
@@ -287,7 +360,7 @@ func testBatch(
     }
 
     @Test func `connections take turns`() throws {
-        let inspector = RecordInspector(eventLoop: loop, executor: thread)
+        let inspector = makeInspector()
         let (greedy, modest) = (Connection(), Connection())
         var done: [Int] = []
         // Half a turn each.
