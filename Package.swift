@@ -418,7 +418,7 @@ let decoders: [Target.Dependency] = [
 
 /// Tests that drive real daemons and clients; they need MARTLET_SLOW=1.
 let slowTests: [Target] = [
-    shared("ClusterHarness", ["Certificates"], exclude: ["README.md"]),
+    shared("ClusterHarness", ["Certificates", "Systemd"], exclude: ["README.md"]),
     .testTarget(
         name: "ClusterTests",
         dependencies: [

@@ -89,7 +89,7 @@ package final class ServerProcess {
 
     /// Waits for the daemon's READY=1.
     ///
-    /// - Returns: where its further messages come in; who keeps it must read it.
+    /// - Returns: where its further messages come in.
     @discardableResult
     package func waitUntilReady(
         within patience: Duration = .seconds(30)
@@ -102,7 +102,7 @@ package final class ServerProcess {
             }
             return socket.isReady
         }
-        // Left unread it would fill up, and the daemon would wait for it.
+        // It holds the daemon's listening socket, which is not to outlive the daemon.
         self.socket = nil
         return socket
     }
@@ -125,6 +125,8 @@ package final class ServerProcess {
     package func send(_ signal: Int32) {
         if signal == SIGKILL {
             process?.end()
+            // Or clients could still connect to the socket that it keeps, and get no answer.
+            socket = nil
         } else {
             process?.send(signal)
         }
@@ -135,8 +137,9 @@ package final class ServerProcess {
         within patience: Duration = .seconds(20)
     ) async throws -> ChildProcess.Exit {
         guard let process else { throw HarnessError("\(program)\(number) was not started") }
+        defer { socket = nil }
         return try await eventually("the end of \(program)\(number)", within: patience) {
-            // A daemon that never gets ready still notifies, and waits if nobody reads.
+            // It may wait for the answer to a barrier.
             socket?.receive()
             return process.poll()
         }

@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import Systemd
 
 /// Ports of the loopback interface that nothing uses.
 package enum Ports {
@@ -36,11 +37,12 @@ package enum Ports {
 
 /// The receiving end of systemd's notification protocol, played by the tests.
 ///
-/// It must be read while it exists: a daemon that notifies into a full queue waits.
+/// A thread empties the socket, as systemd would. The kernel may queue only ten messages, and a
+/// daemon waits then, wherever it is in its start.
 package final class NotifySocket {
     /// The path that goes into `NOTIFY_SOCKET`.
     package let path: String
-    private let descriptor: Int32
+    private let inbox: NotifyInbox
     /// The latest `STATUS=`.
     package private(set) var status = ""
     /// Whether `READY=1` has come.
@@ -60,7 +62,7 @@ package final class NotifySocket {
         self.path = path
         unlink(path)
         let kind = SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue
-        descriptor = socket(AF_UNIX, Int32(kind), 0)
+        let descriptor = socket(AF_UNIX, Int32(kind), 0)
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         let bytes = Array(path.utf8)
@@ -74,17 +76,18 @@ package final class NotifySocket {
             }
         }
         guard descriptor >= 0, result == 0 else { throw HarnessError("cannot bind \(path)") }
+        inbox = NotifyInbox(descriptor)
     }
 
     deinit {
-        close(descriptor)
+        inbox.end()
         for one in kept { close(one.descriptor) }
         unlink(path)
     }
 
     /// Takes what has arrived.
     package func receive() {
-        while let (text, descriptors) = next() {
+        for (text, descriptors) in inbox.take() {
             messages.append(text)
             var name = ""
             for line in text.split(separator: "\n") {
@@ -100,6 +103,44 @@ package final class NotifySocket {
             } else {
                 kept += descriptors.map { (name, $0) }
             }
+        }
+    }
+}
+
+/// What has come to a notification socket, until a test asks for it.
+private final class NotifyInbox: Sendable {
+    private let descriptor: Int32
+    private let messages = Mutex<[(String, [Int32])]>([])
+
+    /// Begins to read a socket, which belongs to it from now on.
+    init(_ descriptor: Int32) {
+        self.descriptor = descriptor
+        NamedThread.start(name: "notifications") { [self] in
+            var watched = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+            while poll(&watched, 1, -1) < 0 || watched.revents == Int16(POLLIN) { fill() }
+        }
+    }
+
+    deinit { close(descriptor) }
+
+    /// All that was sent since the last call.
+    func take() -> [(String, [Int32])] {
+        fill()
+        return messages.withLock { messages in
+            defer { messages = [] }
+            return messages
+        }
+    }
+
+    /// Refuses further messages, and closes the descriptors of those that nobody has taken.
+    func end() {
+        shutdown(descriptor, Int32(SHUT_RDWR))
+        for kept in take().flatMap(\.1) { close(kept) }
+    }
+
+    private func fill() {
+        messages.withLock { messages in
+            while let message = next() { messages.append(message) }
         }
     }
 

@@ -27,6 +27,19 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the port of a killed broker is closed, also if no test has waited for it`()
+            async throws
+        {
+            try await Self.withStoppedBroker("unread") { cluster, broker in
+                try broker.start()
+                try await eventually("it answers") {
+                    try await cluster.metadata().brokers.count == 1
+                }
+                broker.send(SIGKILL)
+                #expect((try? RawConnection(port: broker.clientPort)) == nil)
+            }
+        }
+
         @Test func `a passed socket that listens elsewhere is not taken, and forgotten`()
             async throws
         {
