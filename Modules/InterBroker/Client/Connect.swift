@@ -33,7 +33,8 @@ public func connectToSpecificBroker(
     }
     let dial = Dial()
     let end = NIODeadline.now() + TimeAmount(timeout)
-    let bootstrap = ClientBootstrap(group: group)
+    let loop = group.next()
+    let bootstrap = ClientBootstrap(group: loop)
         .connectTimeout(TimeAmount(timeout))
         .channelOption(.tcpOption(.tcp_nodelay), value: 1)
         .channelInitializer { channel in
@@ -53,7 +54,7 @@ public func connectToSpecificBroker(
         }
     do {
         return try await withTaskCancellationHandler {
-            let channel = try await bootstrap.connect(to: parsed).get()
+            let channel = try await bootstrap.connect(to: parsed, on: loop).get()
             // Nothing may be sent before it is certain who gets it.
             if server != nil { try await dial.proof(of: channel).get() }
             return BrokerConnection(channel: channel, address: address)
@@ -144,9 +145,13 @@ private final class Dial: Sendable {
 
 extension ClientBootstrap {
     /// Connects; the name of a host is looked up first, an IP address is not.
-    fileprivate func connect(to address: Address) -> EventLoopFuture<any Channel> {
+    fileprivate func connect(
+        to address: Address,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<any Channel> {
         guard let number = try? SocketAddress(ipAddress: address.host, port: address.port) else {
-            return connect(host: address.host, port: address.port)
+            return resolver(HostLookUps.shared.resolver(of: address, on: loop))
+                .connect(host: address.host, port: address.port)
         }
         return connect(to: number)
     }

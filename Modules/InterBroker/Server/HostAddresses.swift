@@ -1,4 +1,4 @@
-import Glibc
+import Model
 import NIOCore
 import NIOPosix
 import Security
@@ -178,31 +178,7 @@ actor HostAddresses {
     private static let system: LookUp = { host in
         if host == thisMachine { return try? OwnAddresses.read() }
         if let number = IPAddressBits(host) { return [number] }
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var list: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &list) == 0 else { return nil }
-        defer { freeaddrinfo(list) }
-        var found: Set<IPAddressBits> = []
-        var next = list
-        while let info = next {
-            if let address = bits(of: info.pointee) { found.insert(address) }
-            next = info.pointee.ai_next
-        }
-        return found
-    }
-
-    private static func bits(of info: addrinfo) -> IPAddressBits? {
-        guard let name = info.ai_addr else { return nil }
-        let bytes = UnsafeRawPointer(name)
-        switch info.ai_family {
-        case AF_INET:
-            let address = bytes.loadUnaligned(as: sockaddr_in.self)
-            return IPAddressBits(SocketAddress(address, host: ""))
-        case AF_INET6:
-            let address = bytes.loadUnaligned(as: sockaddr_in6.self)
-            return IPAddressBits(SocketAddress(address, host: ""))
-        default: return nil
-        }
+        let found = HostLookUps.askSystem(Address(host: host, port: 0))
+        return found.isEmpty ? nil : Set(found.compactMap { IPAddressBits($0) })
     }
 }
