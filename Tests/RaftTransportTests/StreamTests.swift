@@ -141,9 +141,7 @@ import Testing
         try await again.stop()
     }
 
-    @Test func `a restarted peer replaces its former process, whose session is over`()
-        async throws
-    {
+    @Test func `a peer's newer process keeps the former one out while it is there`() async throws {
         let (first, second) = try await pair()
         try await first.beat(second, 1...1)
         try await eventually("it arrived") { try await second.on { $0.sink.count } == 1 }
@@ -176,7 +174,13 @@ import Testing
                 from: InterBrokerCaller(role: .broker, id: 1, clusterID: Node.cluster)
             )
         }
-        for node in [first, newer, second] { try await node.stop() }
+        // It was a twin that somebody had started by mistake.
+        try await newer.stop()
+        try await eventually("the process that lives is heard again") {
+            try await first.beat(second, 999...999)
+            return try await commits(second).contains(999)
+        }
+        for node in [first, second] { try await node.stop() }
     }
 
     @Test func `a second stream of the same process is no news`() async throws {

@@ -22,7 +22,10 @@ extension StreamTransport {
     ) -> Result<RaftStreamResponse, Refusal> {
         if isShutDown { return .failure(Refusal("shutting down")) }
         if peer == identity.id { return .failure(Refusal("a daemon has no stream to itself")) }
-        if retired[peer]?.contains(hello.session) == true {
+        // What came later may have been a twin that was started by mistake, or a late stream of an
+        // earlier process. Once that is gone, the process that still lives is let in again.
+        let isConnected = incoming.keys.contains { $0.peer == peer }
+        if isConnected, retired[peer]?.contains(hello.session) == true {
             return .failure(Refusal("a newer process of this peer has been seen"))
         }
         return .success(RaftStreamResponse(session: identity.session))
@@ -55,6 +58,7 @@ extension StreamTransport {
         let isNewProcess = sessions[peer].map { $0 != hello.session } ?? false
         if isNewProcess { endOlderProcess(of: peer) }
         sessions[peer] = hello.session
+        retired[peer]?.removeAll { $0 == hello.session }
         let older = incoming.updateValue(stream, forKey: key)
         older?.close()
         LogLines.accepted(name(of: key), hello.session, logger)
