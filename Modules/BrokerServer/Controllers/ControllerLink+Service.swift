@@ -56,7 +56,8 @@ extension ControllerLink {
         registration.moreDirectories = state.told(configuration.furtherLogs())
         let answer: RegisterBrokerResponse
         do throws(InterBrokerError) {
-            answer = try await ask(registration)
+            // No heartbeat goes out meanwhile. The leader has to commit it, so it gets more time.
+            answer = try await ask(registration, within: configuration.patience * 3)
         } catch {
             if case .refused(let refusal) = error, refusal.rejectsBroker {
                 // Stored before the daemon ends, so that the next start is not taken for a newer
@@ -213,7 +214,8 @@ extension ControllerLink {
                 members: members
             )
             do {
-                _ = try await ask(request)
+                // Later reports wait for this one, and clients of other brokers for them.
+                _ = try await ask(request, within: configuration.patience)
             } catch {
                 try? await Task.sleep(for: configuration.retryInterval)
                 _ = try? await broker.all { $0.shard.reportLeaders() }

@@ -213,7 +213,7 @@ public actor ControllerLink {
             forgetLeader(asked)
             adopt(refusal.leaderID, refusal.leaderAddress)
             return true
-        case .refused(let refusal) where refusal.isFromAnotherCluster:
+        case .refused(let refusal) where refusal.isFromAnotherCluster || refusal.isForAnother:
             forgetLeader(asked)
             return true
         case .missingAddress, .connectFailed:
@@ -258,7 +258,9 @@ public actor ControllerLink {
         // Another call may have found it meanwhile.
         if leader == nil {
             let known = answers.compactMap { try? $0.get() }.filter { $0.leaderAddress != nil }
-            if let newest = known.max(by: { $0.epoch < $1.epoch }) {
+            // Of several answers with the same epoch, the leader's own comes first.
+            let ordered = known.filter { isLeader($0) } + known
+            if let newest = ordered.max(by: { $0.epoch < $1.epoch }) {
                 adopt(newest.leaderID, newest.leaderAddress)
             }
         }
@@ -278,7 +280,10 @@ public actor ControllerLink {
                 group.addTask {
                     do throws(InterBrokerError) {
                         let request = ControllerDiscoverRequest()
-                        let answer = try await communicator.send(request, to: controller)
+                        var answer = try await communicator.send(request, to: controller)
+                        // A leader that has moved names its old address until the new one is
+                        // committed, and the command for that goes through a broker.
+                        if self.isLeader(answer) { answer.leaderAddress = controller.address }
                         return (controller, .success(answer))
                     } catch {
                         return (controller, .failure(error))
@@ -370,4 +375,7 @@ public actor ControllerLink {
 extension Refusal {
     /// Whether the daemon that was asked belongs to another cluster than the one that asks.
     fileprivate var isFromAnotherCluster: Bool { error.hasPrefix("wrong cluster ID ") }
+
+    /// Whether the address that was called belongs to another daemon of the cluster by now.
+    fileprivate var isForAnother: Bool { error.hasPrefix("wrong target ID ") }
 }
