@@ -1,6 +1,7 @@
 import DequeModule
 import Disk
 import Model
+import NIOCore
 import RaftLog
 
 /// A state at the end of a segment that found no room on the disk.
@@ -38,6 +39,16 @@ extension Replica {
             unsaved.postponed.remove(at: Self.postponedMax / 2)
         }
     }
+
+    /// Saves the newest state that found no room and lets files go, ahead of those of other groups.
+    func saveNeededState() {
+        guard let place = unsaved.postponed.lastIndex(where: { mayBegin(after: $0.row) }) else {
+            return
+        }
+        let needed = unsaved.postponed[place]
+        unsaved.postponed.removeFirst(place + 1)
+        save(needed.state, after: needed.row)
+    }
 }
 
 extension RaftManager {
@@ -47,6 +58,27 @@ extension RaftManager {
     /// Tries once a second whether there is room for a state by now.
     func tickPostponedStates() {
         if ticks % Self.saveTicks == 0 { savePostponedState() }
+    }
+
+    /// Saves the state at the end of a segment that is being read again.
+    ///
+    /// The next start may begin behind it: this is the only chance.
+    func saveRecovered(
+        _ state: @escaping @Sendable () -> [UInt8],
+        after row: EntryRow,
+        of log: GroupLog
+    ) {
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        let (loop, group) = (eventLoop, log.identity.group)
+        storage(of: log).log.saveState(group, after: row, state) { result in
+            loop.execute {
+                // The replica is there by then.
+                guard let replica = bound.value.table[group], !replica.isSuspect else { return }
+                replica.postpone(state, after: row, result)
+                replica.saveNeededState()
+                replica.forgetRecords()
+            }
+        }
     }
 
     /// Saves the next state that found no room; the others follow if that succeeds.

@@ -15,6 +15,8 @@ struct DiskView {
     var isShort = false
     /// While it is full: so many bytes of clients' records followers here still take.
     var allowance: UInt64 = 0
+    /// So many bytes of the write-ahead log they may use until the next look, for what is needed.
+    var logAllowance: UInt64 = 0
     /// Whether a look at the disk is under way.
     var isLooking = false
     /// Whether a second has passed since the last look that tried again what waits for room.
@@ -52,6 +54,9 @@ extension RaftManager {
 
     /// With less room than this above the limit, the disk is looked at in every tick; bytes.
     private static let nearLimitBytes: UInt64 = 1 << 30
+
+    /// What an append may take of the write-ahead log beside its records; bytes.
+    private static let frameCostBytes: UInt64 = 8 << 10
 
     /// Looks at the room on the disk, now and then at least once a second.
     ///
@@ -125,8 +130,13 @@ extension RaftManager {
             storage.disk.hasRefused = false
             if shard.number == 0 { tell(of: storage, after: before) }
         }
+        if storage.submitted.isEmpty || !storage.log.isShortOfRoom {
+            storage.disk.logAllowance = UInt64(shareOfLog(in: storage))
+        }
         guard state == .full else { return }
         storage.disk.allowance = min(storage.disk.allowance, half)
+        // They are refused now, whatever the log still waits for.
+        moveLine(of: storage)
         if !areAllDisksFull { tellLeaders(of: storage) }
         moveLeadersToRoom(from: storage)
     }
@@ -183,23 +193,36 @@ extension RaftManager {
         }
     }
 
-    /// Whether an append from a leader brings more of clients' records than still fit.
+    /// Whether an append from a leader brings more records than still fit.
     ///
     /// What was on its way when the leaders heard of the full disk is taken, or the groups could
     /// commit nothing else behind it. More comes only where the others are a majority with room:
-    /// there this replica lags behind until it has some again.
+    /// there this replica lags behind until it has some again. The brokers' own records are taken
+    /// as long as the write-ahead log has room: one that waits there would hold up votes and trims.
     func isTooMuch(_ message: Message, for replica: Replica) -> Bool {
         let storage = replica.storage
-        guard storage.disk.state == .full, message.type == .append, !message.entries.isEmpty,
-            replica.stateMachine.holdsClientRecords
+        let isShort = storage.isShort
+        guard storage.disk.state == .full || isShort, message.type == .append,
+            let first = message.entries.first?.index,
+            replica.stateMachine.holdsClientRecords || (isShort && replica.log.keepsRecords)
         else { return false }
         let bytes = message.entries.reduce(UInt64(0)) { sum, entry in
-            sum + (entry.type == .normal ? UInt64(entry.payload.count) : 0)
+            let isRecord = entry.type == .normal && entry.payload.count > LogCommand.plainBytes
+            return sum + (isRecord ? UInt64(entry.payload.count) : 0)
         }
-        guard bytes > storage.disk.allowance else {
+        if bytes == 0 { return false }
+        if !isShort, bytes <= storage.disk.allowance {
             storage.disk.allowance -= bytes
             return false
         }
+        // It comes again and is still not committed: the others are no majority.
+        let isNeeded = first == replica.refusedIndex && first > message.commit
+        let cost = bytes + Self.frameCostBytes
+        if isNeeded || !replica.stateMachine.holdsClientRecords, cost <= storage.disk.logAllowance {
+            storage.disk.logAllowance -= cost
+            return false
+        }
+        if message.index <= replica.log.lastIndex { replica.refusedIndex = first }
         if !storage.disk.hasRefused { LogLines.followsNoMore(logger) }
         storage.disk.hasRefused = true
         return true
@@ -209,7 +232,7 @@ extension RaftManager {
 extension Replica {
     /// Whether clients' records may enter the log: there is room here and on a majority.
     public var takesClientRecords: Bool {
-        if storage.disk.state == .full { return false }
+        guard storage.takesClientRecords else { return false }
         return (manager.fullPeers.isEmpty && fullMembers.isEmpty) || hasRoomOnMajority
     }
 
@@ -217,7 +240,7 @@ extension Replica {
     ///
     /// Not while the log itself is short of room here: what is left is for terms, votes, members
     /// and deletions, without which nothing would ever get better.
-    public var takesOwnRecords: Bool { !storage.disk.isShort }
+    public var takesOwnRecords: Bool { !storage.isShort }
 
     /// Whether a majority of the voters, of both halves while members change, has room.
     var hasRoomOnMajority: Bool {

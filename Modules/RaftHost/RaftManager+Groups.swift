@@ -107,8 +107,9 @@ extension RaftManager {
                     }
                     stateMachine.recover(row, bytes)
                     last = row
-                    if !row.flags.contains(.endsSegment), ends.contains(row.index),
-                        stateMachine.recoverSegmentEnd()
+                    // Had the state behind a command been saved, this would not be read.
+                    if row.flags.contains(.endsSegment)
+                        || (ends.contains(row.index) && stateMachine.recoverSegmentEnd())
                     {
                         saveRecovered(stateMachine.captureState(), after: row, of: log)
                     }
@@ -125,22 +126,6 @@ extension RaftManager {
             log.lag(after: last, from: saved?.point)
         }
         return replayed
-    }
-
-    /// Saves the state at the end of a segment that is being read again.
-    ///
-    /// The next start may begin behind it: this is the only chance.
-    private func saveRecovered(
-        _ state: @escaping @Sendable () -> [UInt8],
-        after row: EntryRow,
-        of log: GroupLog
-    ) {
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        let (loop, group) = (eventLoop, log.identity.group)
-        storage(of: log).log.saveState(group, after: row, state) { result in
-            // The replica is there by then.
-            loop.execute { bound.value.table[group]?.postpone(state, after: row, result) }
-        }
     }
 
     /// Keeps a damaged replica where whoever places replicas finds it.

@@ -329,6 +329,8 @@ extension RaftManager {
         if case .failure(let error) = result {
             guard !hasFailed else { return }
             hasFailed = true
+            // A daemon that stops refuses what still waits for room; nobody was promised that.
+            if case .closed = error { return }
             LogLines.writeFailed(error, logger)
             return storageFailed(error)
         }

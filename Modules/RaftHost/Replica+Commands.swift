@@ -47,7 +47,9 @@ extension Replica {
     func obey(_ row: EntryRow, _ payload: Payload) {
         switch LogCommand(row, payload.copyBytes()) {
         case .endSegment: saveState(after: row)
-        case .trim: manager.forgetRecords(of: self)
+        case .trim:
+            manager.forgetRecords(of: self)
+            saveNeededState()
         case .note: break
         case nil: preconditionFailure("group \(id): the log took an unknown command")
         }
@@ -83,7 +85,7 @@ extension Replica {
         unsaved.isSaving = true
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
-        directory.saveState(id, after: row, state) { result in
+        let saved = { @Sendable (result: Result<Int, RaftLogError>) in
             loop.execute {
                 let replica = bound.value
                 replica.unsaved.isSaving = false
@@ -99,6 +101,17 @@ extension Replica {
                 replica.manager.savePostponedState()
             }
         }
+        if mayBegin(after: row) {
+            directory.saveNeededState(id, after: row, state, completion: saved)
+        } else {
+            directory.saveState(id, after: row, state, completion: saved)
+        }
+    }
+
+    /// Whether nothing up to an applied entry is wanted any more.
+    func mayBegin(after row: EntryRow) -> Bool {
+        row.nextOffset <= stateMachine.firstOffset
+            && stateMachine.firstNeededEntry.map { row.index < $0 } ?? true
     }
 
     /// Reads the state at the log's beginning, if consensus wants it for a replica that lags.

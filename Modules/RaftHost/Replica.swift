@@ -107,6 +107,8 @@ public final class Replica {
     var isForgetting = false
     /// The members that have told this one, as their leader, that their disks are full.
     var fullMembers = FullMembers()
+    /// The first entry of the last append that would have fitted the log, but not the disk.
+    var refusedIndex: LogIndex = 0
 
     init(
         manager: RaftManager,

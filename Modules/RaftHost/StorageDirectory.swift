@@ -24,11 +24,23 @@ final class StorageDirectory {
     var answeredLists: [[AwaitedWrite]] = []
     /// The room on its disk.
     var disk = DiskView()
+    /// Clients' batches that wait for room in the write-ahead log.
+    var line = RecordLine()
     let metrics: DiskMetrics
 
     init(_ log: LogDirectory, number: Int, metrics: DiskMetrics) {
         (self.log, self.number, self.metrics) = (log, number, metrics)
     }
+
+    /// Whether something that is stored waits for room, or all writing does.
+    ///
+    /// Where room is scarce, the log is asked, too: it may fill up before the next look.
+    var isShort: Bool {
+        disk.isShort || ((disk.isNearLimit || disk.state == .full) && log.isShortOfRoom)
+    }
+
+    /// Whether this disk has room for clients' records.
+    var takesClientRecords: Bool { disk.state != .full && !isShort }
 }
 
 /// What a replica has to hear when its write is durable.

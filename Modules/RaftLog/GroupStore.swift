@@ -221,10 +221,11 @@ final class GroupStore: @unchecked Sendable {
             written = mark.point
             bases.begin(at: mark.point.index, hasBase: false)
         case .prefixTruncated(let point, let hasBase):
+            if written.index < point.index { dropPending(through: point) }
             // One that is still empty, since there was no room, takes what waits, under its name.
             // A segment also stays while rows for batches in it are still to be written.
-            while let first = segments.first, first.first <= first.last, first.last <= point.index,
-                first.first != pending.first?.place?.first
+            while let first = segments.first, first.first <= written.index,
+                first.last <= point.index, first.first != pending.first?.place?.first
             {
                 forgotten.append(segments.removeFirst())
             }
@@ -233,6 +234,19 @@ final class GroupStore: @unchecked Sendable {
         }
         let (start, snapshot) = (state.start, state.snapshot)
         segmentsChanged { ($0.start, $0.snapshot) = (start, snapshot) }
+        viewWritten(isStuck: false)
+    }
+
+    /// Forgets what waits for room although the log begins behind it.
+    private func dropPending(through point: LogPoint) {
+        guard let last = pending.firstIndex(where: { $0.row.index == point.index }) else { return }
+        // The batches after it may stand in a segment that begins before.
+        if let place = pending.dropFirst(last + 1).first?.place, place.first <= point.index {
+            return
+        }
+        pending.removeFirst(last + 1)
+        pendingBytes = FrameBuilder.bytes(of: pending[...])
+        (written, pendingBefore) = (point, point)
     }
 
     /// Forgets what waits, because the group is deleted.
@@ -408,16 +422,6 @@ final class GroupStore: @unchecked Sendable {
             if row.flags.contains(.endsSegment) { break }
         }
         return count
-    }
-
-    /// Tells the writer what it needs to write this group's entries after a place.
-    func prepare(_ writer: SegmentWriter, after place: LogPoint) {
-        writer.context.header = header(writer, before: place)
-        writer.context.hasReaders = hasReaders.load(ordering: .relaxed)
-    }
-
-    func header(_ writer: SegmentWriter, before: LogPoint) -> SegmentHeader {
-        SegmentHeader(cluster: writer.cluster, identity: identity, before: before)
     }
 
     /// Shows readers what has become of the segments, and with it what `change` says.

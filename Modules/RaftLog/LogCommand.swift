@@ -17,6 +17,9 @@ public enum LogCommand: Equatable, Sendable {
     /// Bytes that only the state machine understands; releases before 0.9.0 cannot read them.
     case note([UInt8])
 
+    /// How long the payload is of all but notes; bytes.
+    public static let plainBytes = 16
+
     /// Stands where a record batch has its offset and its length.
     private static let noteMark = [UInt8](repeating: 255, count: 12)
 

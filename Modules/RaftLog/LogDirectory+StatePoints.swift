@@ -40,6 +40,11 @@ extension LogDirectory {
         let (writer, cluster) = (writer, cluster ?? ClusterID(.zero))
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Int in
             guard !writer.hasFailed else { throw .halted }
+            // Not even the group's directory has found room.
+            if reader.view.written.index < row.index, writer.files.kind(of: store.directory) == nil
+            {
+                throw .disk(.outOfRoom(store.directory))
+            }
             let bytes = files.encoded(state(), at: LogPoint(after: row), cluster)
             try reading { () throws(DiskError) in
                 try files.write(bytes, at: row.index)

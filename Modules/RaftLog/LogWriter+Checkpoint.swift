@@ -241,7 +241,7 @@ extension LogWriter {
     ) throws(DiskError) {
         wal.release(before: checkpoint.replayFrom.file)
         withSegments { for store in stores { store.endCheckpoint() } }
-        (durableCheckpoint, uncleared) = (checkpoint.sequence, [])
+        (durableCheckpoint, uncleared, bytesGivenInVain) = (checkpoint.sequence, [], 0)
         // The next checkpoint waits until that is done, but writers go on at once.
         resume()
         if reads.haveEnded { return clearAway(stores[...], lack: nil, isLast: isLast) }

@@ -16,7 +16,7 @@ extension LogWriter {
         guard let file = try openFile() else { return false }
         // One that found no room is written as it was.
         if frame.isEmpty {
-            let left = Int(file.bytes - position) - WALFormat.endBytes
+            let left = bytesLeft(in: file)
             chooseReferences()
             try fillFrame(left: left)
             if frame.isEmpty, cursor.item < backlog.count, !shortage.contains(.log) {
@@ -71,6 +71,28 @@ extension LogWriter {
         }
         try applyFrame()
         frame.reset()
+    }
+
+    /// Writes a frame of what is queued into the end that the last file has kept; whether that has
+    /// got the writer any further.
+    func writeIntoKeptEnd() throws(DiskError) -> Bool {
+        guard frame.isEmpty, finished.isEmpty else { return false }
+        if refuseWishesForRoom() { return true }
+        shortage.insert(.log)
+        if current == nil, isLastFileOpen { current = wal.takeBack() }
+        guard let file = current else { return false }
+        let left = bytesLeftAtEnd(of: file, forRecords: backlog.contains(where: \.hasRecords))
+        references = ReferencedBatches()
+        try fillFrame(left: left)
+        let hasFrame = !frame.isEmpty
+        if hasFrame {
+            addLazy(left: left)
+            frame.add(repeated, bytesMax: left)
+            guard try write(to: file) else { return false }
+        }
+        try applyFrame()
+        frame.reset()
+        return hasFrame || backlog.isEmpty
     }
 
     /// Writes the frame and makes it durable; false when there is no room for it.
@@ -220,9 +242,10 @@ extension LogWriter {
     private static let syncsPerFile = 256
 
     /// What the longest entry that waits needs of a file; bytes.
-    private var fileBytesNeeded: UInt64 {
+    var fileBytesNeeded: UInt64 {
         var longest = 0
         for item in backlog[cursor.item...] {
+            longest = max(longest, item.bytesWanted)
             guard case .writes(let writes) = item.change else { continue }
             for write in writes {
                 for entry in write.entries { longest = max(longest, Int(entry.row.length)) }
@@ -295,7 +318,8 @@ extension LogWriter {
         else { return true }
         if cursor.entry < 0, isLazy(write, store) {
             if let hardState = write.hardState { postpone(hardState, of: store) }
-            return true
+            let wanted = backlog[cursor.item].bytesWanted
+            return wanted == 0 || frame.bytes(adding: WALFormat.entryRecordBytes + wanted) <= left
         }
         let limit = min(left, WALFormat.padded(options.frameBytesMax))
         var part = FramedPart(store: store, records: [], entries: [], before: write.before)
@@ -452,6 +476,7 @@ extension LogWriter {
         lazy.removeAll(keepingCapacity: true)
         backlog.removeFirst(cursor.item)
         cursor.item = 0
+        tellRoomForRecords()
         swap(&finished, &told)
         for completion in told { completion(.success(())) }
         told.removeAll(keepingCapacity: true)

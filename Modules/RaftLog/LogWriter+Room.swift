@@ -12,7 +12,7 @@ struct Shortage: OptionSet {
     static let checkpoint = Shortage(rawValue: 1)
     /// A further file of the write-ahead log; harmless while there is one to write to.
     static let spare = Shortage(rawValue: 2)
-    /// The write-ahead log itself: nothing is written at all.
+    /// The write-ahead log itself: nothing is written, or only into the end that it has kept.
     static let log = Shortage(rawValue: 4)
 }
 
@@ -31,6 +31,7 @@ extension LogWriter {
     func tryAgain() throws(DiskError) {
         // Deletions and the like come from elsewhere than what is settled at a tick.
         if hasSeal { try keepSeal() } else { settle() }
+        tellRoomForRecords()
         let reused = segments.reused
         if !reused.isEmpty { backgroundStep { () throws(DiskError) in try reused.makeRoom() } }
         let wasShort = retrySegments()

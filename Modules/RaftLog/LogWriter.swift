@@ -22,6 +22,8 @@ struct WriteItem: Sendable {
 
     var change: Change
     var completion: Completion
+    /// So long an entry must fit into the write-ahead log before this counts as done; bytes.
+    var bytesWanted = 0
 
     /// The group whose files it lets go, all or the oldest ones, also if it was turned into a write
     /// by now; nil for others.
@@ -168,6 +170,10 @@ final class LogWriter: @unchecked Sendable {
     /// What waits for room on the disk.
     var shortage: Shortage = [] { didSet { shortageChanged() } }
     let isShort = Atomic(false)
+    /// See ``LogDirectory/roomForRecords``.
+    let roomForRecords = Atomic(0)
+    /// How many bytes were given up for states since one of them, or a checkpoint, was saved.
+    var bytesGivenInVain = 0
     /// What the frame that is being built refers to.
     var references = ReferencedBatches()
     /// How many bytes frames have referred to since the last checkpoint began.
@@ -268,6 +274,7 @@ final class LogWriter: @unchecked Sendable {
         guard !isCheckpointing, !wal.isMakingSpare else { return }
         // Only more room on the disk can help now.
         try writeDeletions()
+        if try writeIntoKeptEnd() { return step { $0.resume() } }
         closeWithoutRoom()
     }
 

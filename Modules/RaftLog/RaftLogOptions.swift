@@ -63,6 +63,10 @@ public struct RaftLogOptions: Sendable {
     /// From so many bytes on what is durable is written to segments.
     var segmentFlushBytes: Int { segmentBacklogBytesMax / 4 }
 
+    /// What the last file of the WAL keeps free for a full disk: 128 KiB for each MiB of a file,
+    /// at most 4 MiB; bytes.
+    var walKeptBytes: Int { min(walFileBytes >> 20, 32) * (128 << 10) }
+
     /// The longest payload that one entry may have, in bytes: no replica is sent a longer one.
     ///
     /// An entry that is longer than a WAL file gets a file of its own size.

@@ -1,6 +1,7 @@
 import Disk
 import Model
 import Raft
+import Synchronization
 
 /// Writes the segments of all groups: keeps the buffers for that, and the list of files to sync.
 ///
@@ -115,5 +116,17 @@ final class SegmentWriter {
         }
         // Groups' directories come before `partitions`, which holds them: hence the reverse order.
         return (files.sorted { $0.path < $1.path }, dirtyDirectories.sorted(by: >))
+    }
+}
+
+extension GroupStore {
+    /// Tells the writer what it needs to write this group's entries after a place.
+    func prepare(_ writer: SegmentWriter, after place: LogPoint) {
+        writer.context.header = header(writer, before: place)
+        writer.context.hasReaders = hasReaders.load(ordering: .relaxed)
+    }
+
+    func header(_ writer: SegmentWriter, before: LogPoint) -> SegmentHeader {
+        SegmentHeader(cluster: writer.cluster, identity: identity, before: before)
     }
 }

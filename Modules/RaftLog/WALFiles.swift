@@ -125,7 +125,7 @@ final class WALFiles {
         guard !isMakingSpare else { return false }
         if !unfilled.isEmpty { return true }
         // No number of smaller files makes up for one that is large enough.
-        if needed > bytes, !(free + full).contains(where: { $0.bytes >= needed }) { return true }
+        if needed > 0, !(free + full).contains(where: { $0.bytes >= needed }) { return true }
         return free.isEmpty && full.count + free.count + (current ? 1 : 0) < countMax
     }
 
@@ -175,6 +175,29 @@ final class WALFiles {
 
     /// Gives back the file that was retired last.
     func takeBack() -> WALFile? { full.popLast() }
+
+    /// Gives the disk the end of a file; false if it would get too short to be used again.
+    func shorten(_ file: inout WALFile, by count: Int) throws(DiskError) -> Bool {
+        guard file.bytes >= bytes / 4 * 3 + UInt64(count) else { return false }
+        do throws(DiskError) { try file.file.truncate(to: file.bytes - UInt64(count)) } catch {
+            guard error.isOutOfRoom else { throw error }
+            return false
+        }
+        file.bytes -= UInt64(count)
+        // Some file systems hand out no block before it is durable that it is free.
+        try file.file.sync()
+        return true
+    }
+
+    /// Does the same with a free file; false if none can.
+    func shortenFree(by count: Int) throws(DiskError) -> Bool {
+        for place in free.indices {
+            var file = free[place]
+            defer { free[place] = file }
+            if try shorten(&file, by: count) { return true }
+        }
+        return false
+    }
 
     /// A checkpoint made all files before `sequence` free.
     func release(before sequence: UInt64) {

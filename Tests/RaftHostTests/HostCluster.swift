@@ -323,7 +323,7 @@ final class RecordingStateMachine: StateMachine {
     var endsOldSegments = false
     var firstOffset: Offset = 0
     var firstNeededEntry: LogIndex?
-    var holdsClientRecords: Bool { true }
+    var holdsClientRecords = true
     private(set) var applied: [(index: LogIndex, offset: Offset, text: String)] = []
     private(set) var appended: [LogIndex] = []
     private(set) var leadership: [Leadership] = []

@@ -348,11 +348,14 @@ import Testing
         // The file has its header, and no room for rows.
         files.fail(.write, path: ".entries", skip: 1, code: ENOSPC)
         #expect(throws: DiskError.self) { try store.flush(writer) }
-        let place = try LogPoint(after: #require(logged.last).row)
+        store.apply(.prefixTruncated(store.state.start))
+        #expect(store.segments.map(\.first) == [1])
+        // It goes together with the entries that it was made for.
+        let place = LogPoint(after: logged[1].row)
         store.apply(.prefixTruncated(place))
         try store.flush(writer)
-        #expect(store.pendingBytes == 0)
-        #expect(store.takeForgotten(before: place).isEmpty)
+        #expect(store.segments.map(\.first) == [3])
+        #expect(store.takeForgotten(before: place).map(\.first) == [1])
     }
 
     @Test func `no file of a deleted group stays open`() throws {

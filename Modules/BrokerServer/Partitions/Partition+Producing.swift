@@ -10,11 +10,31 @@ extension Partition {
     /// Judges a batch and appends it; the table of produces hears how that ended, perhaps before
     /// this returns.
     ///
+    /// On a disk that is nearly full it may have to wait for room first.
+    func produce(
+        _ batch: CheckedBatch,
+        _ acknowledgement: Acknowledgement,
+        _ ticket: ProposalTicket
+    ) {
+        let bytes = batch.records.readableBytes + (batch.held?.records.bytes.count ?? 0)
+        guard let replica, !replica.takeRoom(for: bytes) else {
+            return judge(batch, acknowledgement, ticket)
+        }
+        replica.waitForRoom(for: bytes) { [weak self, produces] hasRoom in
+            guard let self else { return produces.end(ticket, .failed(.notLeaderOrFollower)) }
+            if hasRoom { return judge(batch, acknowledgement, ticket) }
+            if let producer = batch.producer { recentRejections.note(producer) }
+            produces.end(ticket, .failed(.kafkaStorageError))
+        }
+    }
+
+    /// Judges a batch and appends it.
+    ///
     /// A replica that no longer leads judges nothing: a batch behind one that it turned away would
     /// count as out of order, and make an idempotent producer begin a new epoch.
     ///
     /// - Parameter isConfirmed: whether the batch's transaction was confirmed in this very moment.
-    func produce(
+    private func judge(
         _ batch: CheckedBatch,
         _ acknowledgement: Acknowledgement,
         _ ticket: ProposalTicket,
@@ -135,7 +155,7 @@ extension Partition {
                 if error == .notEnoughReplicas { recentRejections.note(producer) }
                 return produces.end(ticket, .failed(error))
             }
-            produce(batch, acknowledgement, ticket, isConfirmed: true)
+            judge(batch, acknowledgement, ticket, isConfirmed: true)
         }
     }
 

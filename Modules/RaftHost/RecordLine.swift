@@ -1,0 +1,84 @@
+import DequeModule
+import Model
+import NIOCore
+import RaftLog
+
+/// Clients' batches that wait, in their order, until the write-ahead log is sure to take them.
+///
+/// Entries of a group are written in order. So one that finds no room holds up the command behind
+/// it that would make some. Near the limit of a disk, a batch therefore waits here, where it can
+/// still be refused, instead of in the queue of the log.
+struct RecordLine {
+    fileprivate var waiting: Deque<(group: RaftGroupID, bytes: Int, go: (Bool) -> Void)> = []
+    /// How many bytes were let through since it was last known that all of them are written.
+    fileprivate var passedBytes = 0
+    /// Whether the log was asked for room and has not answered.
+    fileprivate var isAsking = false
+}
+
+extension Replica {
+    /// Whether a client's batch of so many bytes may be judged and proposed now; if not, it has to
+    /// ``waitForRoom(for:then:)``.
+    public func takeRoom(for bytes: Int) -> Bool {
+        storage.line.waiting.isEmpty && manager.takeRoom(for: bytes, in: storage)
+    }
+
+    /// Calls `body` on the event loop when it is a batch's turn; with false if there is no room.
+    public func waitForRoom(for bytes: Int, then body: @escaping (Bool) -> Void) {
+        storage.line.waiting.append((id, bytes, body))
+        manager.askForRoom(in: storage)
+    }
+}
+
+extension RaftManager {
+    /// How many bytes of records this shard may give a write-ahead log at once.
+    ///
+    /// The other half is for what frames take beside records, and for what is on its way.
+    func shareOfLog(in storage: StorageDirectory) -> Int {
+        storage.log.roomForRecords / 2 / shard.map.count
+    }
+
+    fileprivate func takeRoom(for bytes: Int, in storage: StorageDirectory) -> Bool {
+        guard storage.disk.isNearLimit, !storage.isShort else { return true }
+        guard storage.line.passedBytes + bytes <= shareOfLog(in: storage) else { return false }
+        storage.line.passedBytes += bytes
+        return true
+    }
+
+    /// Lets batches go on as far as there is room, or no reason to wait for some.
+    func moveLine(of storage: StorageDirectory) {
+        while let next = storage.line.waiting.first {
+            guard takeRoom(for: next.bytes, in: storage) else { return askForRoom(in: storage) }
+            storage.line.waiting.removeFirst()
+            next.go(storage.takesClientRecords)
+        }
+    }
+
+    fileprivate func askForRoom(in storage: StorageDirectory) {
+        guard !storage.line.isAsking else { return }
+        storage.line.isAsking = true
+        let (bound, loop) = (NIOLoopBound((self, storage), eventLoop: eventLoop), eventLoop)
+        // By then the turn has ended, and has submitted what was let through.
+        loop.execute {
+            let (_, storage) = bound.value
+            guard let first = storage.line.waiting.first else {
+                storage.line.isAsking = false
+                return
+            }
+            storage.log.makeRoom(for: first.bytes, of: first.group) { hasRoom in
+                loop.execute { bound.value.0.answerLine(of: bound.value.1, hasRoom: hasRoom) }
+            }
+        }
+    }
+
+    private func answerLine(of storage: StorageDirectory, hasRoom: Bool) {
+        storage.line.isAsking = false
+        // No batch may get in behind one that is refused: their producer has numbered them.
+        if !hasRoom { storage.disk.isShort = true }
+        let first = storage.line.waiting.popFirst()
+        // It may be longer than the share of this shard.
+        storage.line.passedBytes = first?.bytes ?? 0
+        first?.go(hasRoom)
+        moveLine(of: storage)
+    }
+}
