@@ -141,6 +141,9 @@ public struct TopicConfig: Equatable, Sendable {
         featureLevel: Int = FeatureLevel.newest
     ) -> String? {
         for entry in configs.entries {
+            if let lacking = LackingTopicConfig.named(entry.key) {
+                return "\(entry.key)=\(entry.value) is refused: Martlet has no \(lacking.feature)"
+            }
             guard let config = named(entry.key) else {
                 return "Unknown topic config name: \(entry.key)"
             }

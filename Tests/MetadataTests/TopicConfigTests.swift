@@ -27,6 +27,13 @@ import Testing
         )
     }
 
+    @Test func `a setting of something that Martlet lacks is refused as that`() {
+        #expect(
+            TopicConfig.refusal(of: TopicConfigs([ConfigEntry("remote.storage.enable", "true")]))
+                == "remote.storage.enable=true is refused: Martlet has no tiered storage"
+        )
+    }
+
     @Test func `whoever is refused reads what is expected, and the example is legal`() {
         for (config, value, expected) in [
             (

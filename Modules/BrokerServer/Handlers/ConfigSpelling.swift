@@ -4,19 +4,6 @@ import Metadata
 ///
 /// Only one spelling reaches the controllers, so daemons of older releases can read what is stored.
 enum ConfigSpelling {
-    /// Settings of Kafka's topics that Martlet lacks, with the value that switches each one off.
-    ///
-    /// Tools that export a topic from Kafka name them all.
-    private static let switchedOff = [
-        "follower.replication.throttled.replicas": "",
-        "leader.replication.throttled.replicas": "",
-        "local.retention.bytes": "-2",
-        "local.retention.ms": "-2",
-        "remote.log.copy.disable": "false",
-        "remote.log.delete.on.disable": "false",
-        "remote.storage.enable": "false",
-    ]
-
     /// Longer values are wrong in any spelling, and are passed on as they are.
     private static let bytesMax = 1_024
 
@@ -37,7 +24,7 @@ enum ConfigSpelling {
 
     /// The plain value of a topic's setting; nil if it only switches off what Martlet lacks.
     static func plain(_ value: String, ofTopicKey key: String) -> String? {
-        if let off = switchedOff[key], plain(value, .boolean) == off { return nil }
+        if LackingTopicConfig.named(key)?.offValue == plain(value, .boolean) { return nil }
         return plain(value, TopicConfig.named(key)?.kind)
     }
 
