@@ -176,6 +176,27 @@ final class ClientCore {
         return error
     }
 
+    /// Calls back when the brokers have read all that was sent, or their connections have ended.
+    ///
+    /// A broker answers in order, so any answer tells that.
+    func whenRead(_ done: @escaping () -> Void) {
+        var left = 1
+        func ended() {
+            left -= 1
+            if left == 0 { done() }
+        }
+        for case .open(let connection) in links.values {
+            left += 1
+            call(.metadata, MetadataRequest(describing: []), over: connection) {
+                [self] (result: Result<MetadataResponse, KafkaClientError>) in
+                guard case .failure = result else { return ended() }
+                // Without answers, this is how a broker says that it leads no more.
+                refresh { _ in ended() }
+            }
+        }
+        ended()
+    }
+
     /// Closes all connections; what is awaited fails.
     func close() {
         isClosed = true

@@ -12,14 +12,24 @@ extension ClusterClient {
         of partitions: [PartitionName],
         at position: OffsetPosition
     ) async throws(KafkaClientError) -> [PartitionName: Int64] {
-        let timestamp: Int64
         switch position {
         case .offset(let offset):
             return Dictionary(partitions.map { ($0, offset) }, uniquingKeysWith: { $1 })
-        case .earliest: timestamp = -2
-        case .latest: timestamp = -1
-        case .timestamp(let time): timestamp = max(0, time)
+        case .earliest: return try await offsets(of: partitions, timestamp: -2)
+        case .latest: return try await offsets(of: partitions, timestamp: -1)
+        case .timestamp(let time):
+            // If no record is that young, the end is meant: as it was before younger ones came.
+            let ends = try await offsets(of: partitions, timestamp: -1)
+            var found = try await offsets(of: Array(ends.keys), timestamp: max(0, time))
+            for (name, offset) in found where offset < 0 { found[name] = ends[name] }
+            return found
         }
+    }
+
+    private func offsets(
+        of partitions: [PartitionName],
+        timestamp: Int64
+    ) async throws(KafkaClientError) -> [PartitionName: Int64] {
         var found: [PartitionName: Int64] = [:]
         // A leader that has just changed is known at the next look.
         for look in 0..<Self.looksMax {
@@ -29,11 +39,6 @@ extension ClusterClient {
             _ = try await describe(topics: Set(missing.map(\.topic)).sorted())
             found.merge(await askLeaders(of: missing, at: timestamp)) { $1 }
         }
-        // No record is that young: behind the last one.
-        let young = found.filter { $0.value < 0 }.map(\.key)
-        guard timestamp >= 0, !young.isEmpty else { return found }
-        for partition in young { found[partition] = nil }
-        found.merge(try await offsets(of: young, at: .latest)) { $1 }
         return found
     }
 

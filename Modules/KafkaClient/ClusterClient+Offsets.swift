@@ -9,20 +9,26 @@ extension ClusterClient {
         of partition: PartitionName,
         at position: OffsetPosition
     ) async throws(KafkaClientError) -> Int64 {
-        let timestamp: Int64
         switch position {
         case .offset(let offset): return offset
-        case .earliest: timestamp = -2
-        case .latest: timestamp = -1
-        case .timestamp(let time): timestamp = max(0, time)
+        case .earliest: return try await offset(of: partition, timestamp: -2)
+        case .latest: return try await offset(of: partition, timestamp: -1)
+        case .timestamp(let time):
+            // If no record is that young, the end is meant: as it was before younger ones came.
+            let end = try await offset(of: partition, timestamp: -1)
+            let found = try await offset(of: partition, timestamp: max(0, time))
+            return found < 0 ? end : found
         }
-        let found = try await retrying { core, done in
+    }
+
+    private func offset(
+        of partition: PartitionName,
+        timestamp: Int64
+    ) async throws(KafkaClientError) -> Int64 {
+        try await retrying { core, done in
             core.wantedTopics.insert(partition.topic)
             core.offset(of: partition, at: timestamp, done)
         }
-        // No record is that young: behind the last one.
-        if found < 0, timestamp >= 0 { return try await offset(of: partition, at: .latest) }
-        return found
     }
 
     /// Has a partition forget its records before an offset; -1 is the end of the log.

@@ -28,6 +28,8 @@ public struct CopyStart: Equatable, Sendable {
         case startedOver
         /// This number of offsets was deleted in the source before it was copied.
         case missed(Int64)
+        /// The copying begins, and the copy has records already: the source's come behind them.
+        case appended
     }
 
     /// The offset from which the source is read.
@@ -54,7 +56,8 @@ public struct CopyStart: Equatable, Sendable {
     ) {
         let end = target.upperBound..<target.upperBound
         guard let saved else {
-            (self.source, tail, map, remark) = (source.lowerBound, end, OffsetMap(), nil)
+            (self.source, tail, map) = (source.lowerBound, end, OffsetMap())
+            remark = target.isEmpty ? nil : .appended
             return
         }
         let isSame = zip(saved.topics, topics).allSatisfy { $0 == $1 || $0.isEmpty || $1.isEmpty }

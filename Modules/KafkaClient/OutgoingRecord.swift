@@ -31,6 +31,13 @@ public struct OutgoingRecord: Sendable {
         self.timestamp = timestamp
         self.tag = tag
     }
+
+    /// The bytes of its key, value and headers.
+    var contentSize: Int {
+        headers.reduce((key?.count ?? 0) + (value?.count ?? 0)) {
+            $0 + $1.key.count + ($1.value?.count ?? 0)
+        }
+    }
 }
 
 /// What became of the records of one batch.

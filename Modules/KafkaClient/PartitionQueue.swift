@@ -31,6 +31,8 @@ final class PartitionQueue {
     private var identity: ProducerIdentity?
     private var nextSequence: Int32 = 0
     private var needsIdentity: Bool
+    /// Whether a batch was written under `identity`.
+    private var isKnownToLeader = false
     /// Something is under way that ends with a call of `pump`.
     private var isBusy = false
     /// A batch has failed, and the others in flight are still to be answered.
@@ -54,6 +56,8 @@ final class PartitionQueue {
 
     /// Adds a record; gives the bytes that it takes.
     func append(_ record: OutgoingRecord) -> Int {
+        // Brokers take or refuse a whole batch by its size, so a large record goes alone.
+        if record.contentSize >= options.batchBytesMax { seal() }
         if open == nil {
             open = RecordBatchBuilder(capacity: min(options.batchBytesMax + 1024, 1 << 20))
             openDeadline = .now() + options.deliveryTimeout
@@ -161,13 +165,19 @@ final class PartitionQueue {
 
     // MARK: Sending
 
+    /// How many batches may be on their way.
+    ///
+    /// A leader takes any number from a producer that it does not know. So the first batch goes
+    /// alone: if it were refused, the second one would be written before it.
+    private var window: Int { options.numbersBatches && !isKnownToLeader ? 1 : options.window }
+
     /// Sends what may be sent now.
     func pump() {
         guard !isBusy, !isDraining, !isAbandoned, !waiting.isEmpty else { return }
         if needsIdentity { return fetchIdentity() }
         guard let address = producer.core.leader(of: name) else { return findLeader() }
         // Followers count: a broker knows a batch again only while it is among its last five.
-        while inFlight + followerCount < options.window, !waiting.isEmpty, !isDraining {
+        while inFlight + followerCount < window, !waiting.isEmpty, !isDraining {
             guard let connection = producer.core.openConnection(to: address) else {
                 return connect(to: address)
             }
@@ -230,6 +240,7 @@ final class PartitionQueue {
         inFlight -= 1
         switch result {
         case .success(let offset):
+            isKnownToLeader = true
             if let earlier = failed.last {
                 earlier.followers.append((batch, offset))
                 followerCount += 1
@@ -383,7 +394,7 @@ final class PartitionQueue {
             switch result {
             case .success(let identity):
                 self.identity = identity
-                needsIdentity = false
+                (needsIdentity, isKnownToLeader) = (false, false)
                 nextSequence = 0
                 for batch in waiting {
                     batch.number(identity, sequence: nextSequence)

@@ -75,8 +75,16 @@ public final class Producer: Sendable {
     }
 
     /// Sends what is buffered and waits until everything was reported.
+    ///
+    /// With ``Acks/none`` it also waits until the brokers have read it: what they have not read is
+    /// lost when the client is closed.
     public func flush() async {
-        await onLoopWaiting(()) { producer, done in producer.whenEmpty { done(()) } }
+        await onLoopWaiting(()) { producer, done in
+            producer.whenEmpty {
+                guard producer.options.acks == .none else { return done(()) }
+                producer.core.whenRead { done(()) }
+            }
+        }
     }
 
     /// Ends the producer; what was not written is reported as failed.

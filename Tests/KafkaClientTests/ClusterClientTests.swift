@@ -19,6 +19,28 @@ import Testing
         return (broker, ClusterClient(bootstrap: [broker.address], options: options))
     }
 
+    @Test(arguments: [false, true])
+    func `the place of a time is not behind a record that comes meanwhile`(
+        asksForMany: Bool
+    ) async throws {
+        let (broker, client) = try await Self.setUp()
+        let name = PartitionName("orders", 0)
+        _ = try await client.describe(topic: "orders")
+        await broker.with { state in
+            state.mischief = { [unowned state] api, number in
+                if api == .listOffsets, number == 2 { state.topics["orders"]?[0].nextOffset = 1 }
+                return .none
+            }
+        }
+        if asksForMany {
+            #expect(try await client.offsets(of: [name], at: .timestamp(5)) == [name: 0])
+        } else {
+            #expect(try await client.offset(of: name, at: .timestamp(5)) == 0)
+        }
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `topics are created, described and deleted`() async throws {
         let (broker, client) = try await Self.setUp()
         let created = try await client.create(topics: [

@@ -241,7 +241,8 @@ import Testing
         position.source = -1
         #expect(start(["s", "t"], 0..<60, 0..<45).remark == .startedOver)
         let new = CopyStart(after: nil, topics: [], source: 3..<9, target: 0..<2)
-        #expect((new.source, new.tail) == (3, 2..<2))
+        #expect((new.source, new.tail, new.remark) == (3, 2..<2, .appended))
+        #expect(CopyStart(after: nil, topics: [], source: 3..<9, target: 2..<2).remark == nil)
     }
 
     // MARK: Through a broker

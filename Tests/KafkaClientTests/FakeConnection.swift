@@ -299,7 +299,8 @@ final class FakeConnection: ChannelInboundHandler {
             if let known = producer.last.first(where: { $0[0] == first && $0[1] == count }) {
                 return .success(known[2])
             }
-            let expected = producer.last.last.map { $0[0] + $0[1] } ?? 0
+            // A producer that is not known may begin anywhere.
+            let expected = producer.last.last.map { $0[0] + $0[1] } ?? first
             guard first == expected else { return .failure(.outOfOrderSequenceNumber) }
             producer.last = (producer.last + [[first, count, offset]]).suffix(5)
             partition.producers[header.producerID] = producer

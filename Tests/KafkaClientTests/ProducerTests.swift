@@ -30,8 +30,6 @@ import Testing
         var options = Self.oneByOne
         options.acks = acks
         try await ClusterClientTests.send(Self.values, over: client, options: options)
-        // Nobody says when a batch without acknowledgement has arrived; a later answer does.
-        _ = try await client.offset(of: PartitionName("orders", 0), at: .latest)
         #expect(await broker.values("orders") == Self.values)
         await client.close()
         await broker.stop()
@@ -52,6 +50,28 @@ import Testing
         }
         try await ClusterClientTests.send(Self.values, over: client, options: Self.oneByOne)
         #expect(await broker.values("orders") == Self.values)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `no batch overtakes the first one`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { api, number in
+                api == .produce && number == 1 ? .refuse(.notLeaderOrFollower) : .none
+            }
+        }
+        try await ClusterClientTests.send(Self.values, over: client, options: Self.oneByOne)
+        #expect(await broker.values("orders") == Self.values)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a large record shares its batch with no other`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        let large = String(repeating: "x", count: 100_000)
+        try await ClusterClientTests.send(["a", "b", large, "c"], over: client)
+        #expect(await broker.with { $0.topics["orders"]?[0].batches.count } == 3)
         await client.close()
         await broker.stop()
     }
