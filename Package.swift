@@ -422,8 +422,8 @@ let slowTests: [Target] = [
     .testTarget(
         name: "ClusterTests",
         dependencies: [
-            "Backup", "Certificates", "ClusterHarness", "Disk", "GroupVerb", "KafkaClient",
-            "MirrorVerb", "Model", "RecordBatch", "ToolSupport",
+            "Backup", "Certificates", "ClusterHarness", "ConsumeVerb", "Disk", "GroupVerb",
+            "KafkaClient", "MirrorVerb", "Model", "RecordBatch", "ToolSupport",
         ],
         path: "Tests/ClusterTests",
         exclude: ["README.md", "scripts"],

@@ -21,6 +21,7 @@ extension ClusterTests {
                     try await pair.failOnePartition()
                     try await pair.forgetGroup()
                     try await pair.giveUpTopic()
+                    try await pair.lackTopicAndGroup()
                     await pair.source.close()
                     await pair.target.close()
                 }
@@ -108,18 +109,28 @@ private struct Pair {
         try await old.succeed("produce", "large", input: String(repeating: "x", count: 3_000))
         try await new.succeed("topic", "create large --config max.message.bytes=2000")
         let log = "\(new.directory)/mirror.log"
-        let mirror = try ChildProcess(
-            Places.product("martlet-mirror"),
-            ["la*", "--from", old.bootstrap, "--bootstrap", new.bootstrap],
-            environment: commandEnvironment(),
-            output: log,
-            errors: log
-        )
+        let mirror = try new.startMirror(of: "la*", from: old, log: log)
         defer { mirror.end() }
         try await eventually("the mirror has caught up", within: .seconds(60)) {
             readFile(log).contains("new records follow")
         }
         let text = readFile(log)
         #expect(!text.contains("everything is copied") && text.contains("not copied: large"))
+    }
+
+    /// What is not copied makes the status 1, and records that were here before are told of.
+    func lackTopicAndGroup() async throws {
+        for cluster in [old, new] {
+            try await cluster.succeed("topic", "create filled --partitions 1")
+            try await cluster.succeed("produce", "filled", input: "a\n")
+        }
+        let typo = try await new.attempt("mirror", "filled fileld --exit --from \(old.bootstrap)")
+        #expect(!typo.isSuccess && typo.errors.contains("not copied: fileld"), "\(typo.report)")
+        #expect(typo.errors.contains("'filled' has records here already"))
+        try await old.succeed("group", "reset clash filled --to 1 --yes")
+        try await new.succeed("group", "reset clash filled --to 0 --share --yes")
+        let clash = try await new.attempt("mirror", "filled --exit --from \(old.bootstrap)")
+        #expect(!clash.isSuccess && clash.errors.contains("group 'clash'"), "\(clash.report)")
+        #expect(!clash.errors.contains("here already"))
     }
 }

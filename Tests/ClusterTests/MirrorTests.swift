@@ -2,6 +2,19 @@ import ClusterHarness
 import Glibc
 import Testing
 
+extension TestCluster {
+    /// Starts a mirror that copies topics to this cluster until it is ended.
+    func startMirror(of topics: String, from old: TestCluster, log: String) throws -> ChildProcess {
+        try ChildProcess(
+            Places.product("martlet-mirror"),
+            [topics, "--from", old.bootstrap, "--bootstrap", bootstrap],
+            environment: commandEnvironment(),
+            output: log,
+            errors: log
+        )
+    }
+}
+
 extension ClusterTests {
     /// Topics that go over to another cluster, or to files and back.
     @Suite("Topics that are copied")
@@ -62,13 +75,7 @@ extension ClusterTests {
             let log = "\(new.directory)/mirror.log"
             var copied = 0
             for round in 0..<4 {
-                let mirror = try ChildProcess(
-                    Places.product("martlet-mirror"),
-                    ["o*", "--from", old.bootstrap, "--bootstrap", new.bootstrap],
-                    environment: commandEnvironment(),
-                    output: log,
-                    errors: log
-                )
+                let mirror = try new.startMirror(of: "o*", from: old, log: log)
                 defer { mirror.end() }
                 let input = lines(round * 20_000..<(round + 1) * 20_000)
                 try await run("produce", ["orders"], old, input: input)
@@ -98,13 +105,7 @@ extension ClusterTests {
             to new: TestCluster
         ) async throws {
             let log = "\(new.directory)/mirror-end.log"
-            let mirror = try ChildProcess(
-                Places.product("martlet-mirror"),
-                ["o*", "--from", old.bootstrap, "--bootstrap", new.bootstrap],
-                environment: commandEnvironment(),
-                output: log,
-                errors: log
-            )
+            let mirror = try new.startMirror(of: "o*", from: old, log: log)
             defer { mirror.end() }
             try await eventually("the mirror has caught up", within: .seconds(60)) {
                 readFile(log).contains("everything is copied")

@@ -8,7 +8,7 @@ import Testing
 
 extension TestCluster {
     /// Runs a verb; the shell reads its arguments, which may end with a redirection.
-    fileprivate func attempt(
+    func attempt(
         _ verb: String,
         _ arguments: String,
         input: String? = nil
@@ -41,11 +41,62 @@ extension ClusterTests {
                 #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
                 let unread = try await cluster.attempt("produce", "orders < /")
                 #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
+                try await Self.listToFullDisk(cluster)
+                try await Self.produceWithoutAnswers(cluster)
                 try await Self.failBackup(cluster)
                 try await Self.restoreOldRecords(cluster)
+                try await Self.restoreWithoutGroup(cluster)
+                try await Self.retryEmptyLetter(cluster)
+                try await Self.trimShortPartition(cluster)
                 try await Self.trimWhileWritten(cluster)
                 try await Self.listWithoutLeader(cluster)
             }
+        }
+
+        private static func listToFullDisk(_ cluster: TestCluster) async throws {
+            for arguments in ["list", "list --json"] {
+                let full = try await cluster.attempt("topic", "\(arguments) > /dev/full")
+                #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
+            }
+        }
+
+        /// The tool does not end while its records still wait to be sent, or to be read.
+        private static func produceWithoutAnswers(_ cluster: TestCluster) async throws {
+            try await cluster.succeed("topic", "create unasked --partitions 1")
+            try await cluster.succeed("produce", "unasked", input: "first\n")
+            let lines = String(repeating: "x\n", count: 2_000) + "last\n"
+            try await cluster.succeed("produce", "unasked --acks none --batch-size 1", input: lines)
+            try await eventually("the last record is there") {
+                try await cluster.succeed("consume", "unasked -e --from -1") == "last\n"
+            }
+        }
+
+        /// A share group has the name of a group of the backup.
+        private static func restoreWithoutGroup(_ cluster: TestCluster) async throws {
+            try await cluster.succeed("group", "delete at-74")
+            try await cluster.succeed("group", "reset at-74 orders --to 0 --share --yes")
+            try await cluster.succeed("topic", "delete paid --yes")
+            let restored = try await cluster.attempt("restore", "\(cluster.directory)/old")
+            #expect(!restored.isSuccess && restored.errors.contains("at-74"), "\(restored.report)")
+        }
+
+        private static func retryEmptyLetter(_ cluster: TestCluster) async throws {
+            try await cluster.succeed("topic", "create letters --partitions 1")
+            let headers = [
+                "reason=large\(DeadLetter.withoutContent)", "topic=orders", "partition=0",
+            ]
+            .map { "--header 'martlet-dead-letter-\($0)'" }.joined(separator: " ")
+            try await cluster.succeed("produce", "letters \(headers)", input: "\n")
+            let sent = try await cluster.attempt("dead-letters", "retry letters 0@0")
+            #expect(!sent.isSuccess && sent.errors.contains("has no copy"), "\(sent.report)")
+        }
+
+        /// A trim that one partition refuses deletes nothing in the others.
+        private static func trimShortPartition(_ cluster: TestCluster) async throws {
+            try await cluster.succeed("topic", "create uneven --partitions 2")
+            try await cluster.succeed("produce", "uneven --partition 0", input: "a\nb\n")
+            #expect(try await !cluster.attempt("topic", "trim uneven --before 1 --yes").isSuccess)
+            #expect(try await cluster.succeed("consume", "uneven -e") == "a\nb\n")
         }
 
         /// A run that fails leaves the offsets of groups as the run before has saved them.
@@ -62,6 +113,13 @@ extension ClusterTests {
             try await cluster.succeed("group", "reset billing orders --to 4 --yes")
             try await cluster.succeed("backup", "orders --to \(folder)")
             #expect(try BackupFolder(folder).manifest().commits.map(\.offset) == [4])
+            // Also a partition that had nothing at the backup before can lose records.
+            try await cluster.succeed("topic", "create brief --partitions 1")
+            try await cluster.succeed("backup", "brief --to \(folder)")
+            try await cluster.succeed("produce", "brief", input: "a\nb\n")
+            try await cluster.succeed("topic", "trim brief --before end --yes")
+            let late = try await cluster.attempt("backup", "brief --to \(folder)")
+            #expect(late.errors.contains("offsets 0 to 1 of brief-0 were deleted"))
         }
 
         /// A backup of 300 records from 1970 with a gap behind each, as transactions leave it.

@@ -8,7 +8,7 @@ extension Terminal {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         encoder.keyEncodingStrategy = .convertToSnakeCase
-        write(Array(try encoder.encode(value)) + [UInt8(ascii: "\n")], to: 1)
+        try put(encoded: try encoder.encode(value))
     }
 
     /// Writes a value to stdout as JSON, with names such as `under_replicated`.
@@ -20,8 +20,11 @@ extension Terminal {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         if snakeCase { encoder.keyEncodingStrategy = .convertToSnakeCase }
-        let bytes = try encoder.encode(value)
-        write(escapingControls(inJSON: Array(bytes)) + [UInt8(ascii: "\n")], to: 1)
+        try put(encoded: try encoder.encode(value))
+    }
+
+    private static func put(encoded json: Data) throws(ToolFailure) {
+        _ = try deliver(escapingControls(inJSON: Array(json)) + [UInt8(ascii: "\n")], to: 1)
     }
 
     /// The same JSON, with escapes for the letters beyond ASCII that steer a terminal or hide.

@@ -65,6 +65,7 @@ extension ToolCommand {
     public func run() async throws {
         do {
             try await perform()
+            try Terminal.finishPrinting()
         } catch let failure as ToolFailure {
             throw Self.explain(failure)
         } catch let error as KafkaClientError {

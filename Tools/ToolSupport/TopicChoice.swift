@@ -13,8 +13,19 @@ public struct TopicChoice: Sendable {
 
     /// Whether a topic is chosen; those that belong to a cluster itself never are.
     public func contains(_ name: String) -> Bool {
-        guard !name.hasPrefix("__") else { return false }
         let isNamed = topics.isEmpty || topics.contains { fnmatch($0, name, 0) == 0 }
-        return isNamed && !except.contains { fnmatch($0, name, 0) == 0 }
+        return isNamed && !name.hasPrefix("__") && !isExcepted(name)
+    }
+
+    /// The topics that are named in full and were not found; a pattern need not fit any.
+    public func missing(among found: [String]) -> [String] {
+        let found = Set(found)
+        return topics.filter { name in
+            !name.contains { "*?[".contains($0) } && !found.contains(name) && !isExcepted(name)
+        }
+    }
+
+    private func isExcepted(_ name: String) -> Bool {
+        except.contains { fnmatch($0, name, 0) == 0 }
     }
 }

@@ -48,10 +48,8 @@ final class BackupRun: Sendable {
         let cluster = try await client.describe(topics: nil)
         let choice = TopicChoice(names)
         let topics = cluster.topics.filter { choice.contains($0.name) && !$0.isInternal }
-        for name in names where !name.contains(where: { "*?[".contains($0) }) {
-            guard topics.contains(where: { $0.name == name }) else {
-                throw KafkaClientError.unknownTopic(name)
-            }
+        if let name = choice.missing(among: topics.map(\.name)).first {
+            throw KafkaClientError.unknownTopic(name)
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
         let partitions = topics.flatMap { topic in
@@ -153,14 +151,7 @@ final class BackupRun: Sendable {
             }
             return topic.partitions.append(.init(id: name.partition, first: start, end: end))
         }
-        let next = topic.partitions[place].next
-        guard next <= end else { throw another(name.topic) }
-        if next < start, !topic.partitions[place].files.isEmpty {
-            Terminal.say(
-                "martlet backup: offsets \(next) to \(start - 1) of \(name) were deleted "
-                    + "before they were copied"
-            )
-        }
+        guard topic.partitions[place].next <= end else { throw another(name.topic) }
         topic.partitions[place].end = end
     }
 
@@ -181,22 +172,9 @@ final class BackupRun: Sendable {
                 let writer = BackupWriter(folder, topic: topic, partition)
                 state.withLock { $0.writers[name] = writer }
             }
-            let earliest = try await client.everyOffset(of: Array(ranges.keys), at: .earliest)
-            // What was deleted meanwhile cannot be asked for.
-            let wanted = ranges.map { name, range in
-                (
-                    name,
-                    min(
-                        range.upperBound,
-                        max(range.lowerBound, earliest[name] ?? 0)
-                    )..<range.upperBound
-                )
-            }
+            let wanted = try await remaining(of: ranges)
             do {
-                try await client.read(
-                    Dictionary(wanted, uniquingKeysWith: { $1 }),
-                    isCommittedOnly: true
-                ) { [self] in try take($0) }
+                try await client.read(wanted, isCommittedOnly: true) { [self] in try take($0) }
             } catch {
                 // The files written so far are valid, unless the disk has failed.
                 if error is KafkaClientError { try endFiles(wholeUpTo: [:]) }
@@ -204,6 +182,23 @@ final class BackupRun: Sendable {
             }
             try endFiles(wholeUpTo: ranges.mapValues(\.upperBound))
         }
+    }
+
+    /// What is left of ranges; says what was deleted meanwhile.
+    private func remaining(
+        of ranges: [PartitionName: Range<Int64>]
+    ) async throws -> [PartitionName: Range<Int64>] {
+        var left = ranges
+        for (name, start) in try await client.everyOffset(of: Array(ranges.keys), at: .earliest) {
+            guard let range = ranges[name], start > range.lowerBound else { continue }
+            let first = min(start, range.upperBound)
+            left[name] = first..<range.upperBound
+            Terminal.say(
+                "martlet backup: offsets \(range.lowerBound) to \(first - 1) of \(name) were "
+                    + "deleted before they were copied"
+            )
+        }
+        return left
     }
 
     /// Writes a batch; called on the client's event loop, which is held up by a slow disk.

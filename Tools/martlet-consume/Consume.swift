@@ -108,17 +108,14 @@ struct Consume: ToolCommand {
             for wanted in partition where !known.contains(wanted) {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: wanted)
             }
-            var starts: [(PartitionName, Int64)] = []
+            let names = (partition.isEmpty ? known : partition).map { PartitionName(topic, $0) }
+            let firsts = try await (from ?? .earliest).offsets(of: names, client)
+            var starts = names.map { ($0, firsts[$0] ?? 0) }
             var ends: [PartitionName: Int64] = [:]
-            for id in partition.isEmpty ? known : partition {
-                let name = PartitionName(topic, id)
-                let start = try await (from ?? .earliest).offset(of: name, client)
-                if exit {
-                    let end = try await client.offset(of: name, at: .latest)
-                    guard start < end else { continue }
-                    ends[name] = end
-                }
-                starts.append((name, start))
+            if exit {
+                ends = try await client.everyOffset(of: names, at: .latest)
+                    .filter { $1 > firsts[$0] ?? 0 }
+                starts.removeAll { ends[$0.0] == nil }
             }
             let printing = Printing(
                 format: format,
@@ -132,7 +129,10 @@ struct Consume: ToolCommand {
             let consumer = await Consumer(client, from: starts, options: options) {
                 printing.take($0)
             }
+            let patience = Duration.seconds(cluster.timeout)
+            let watch = Task { try await printing.giveUpWhenNothingComes(for: patience) }
             let failure = await printing.finished()
+            watch.cancel()
             await consumer.stop()
             if let failure { throw failure }
         }
@@ -172,12 +172,16 @@ struct StartArgument: ExpressibleByArgument, CustomStringConvertible {
         }
     }
 
-    func offset(of name: PartitionName, _ client: ClusterClient) async throws -> Int64 {
+    func offsets(
+        of names: [PartitionName],
+        _ client: ClusterClient
+    ) async throws -> [PartitionName: Int64] {
         switch place {
-        case .position(let position): return try await client.offset(of: name, at: position)
+        case .position(let position): return try await client.everyOffset(of: names, at: position)
         case .last(let number):
-            let first = try await client.offset(of: name, at: .earliest)
-            return max(first, try await client.offset(of: name, at: .latest) + number)
+            let firsts = try await client.everyOffset(of: names, at: .earliest)
+            let ends = try await client.everyOffset(of: names, at: .latest)
+            return firsts.merging(ends) { first, end in max(first, end + number) }
         }
     }
 }

@@ -92,6 +92,8 @@ final class Printing: Sendable {
         var left: Int
         /// Where each partition is read to; nil reads on for ever.
         var ends: [PartitionName: Int64]?
+        /// How many batches have come.
+        var batchCount = 0
         var isDone = false
         var failure: (any Error)?
         var waiter: Waiter?
@@ -142,6 +144,9 @@ final class Printing: Sendable {
             )
             if state.ends?.isEmpty == true { state.isDone = true }
         case .batch(let batch):
+            // Others may still be read when this partition has come to its end.
+            guard state.ends == nil || state.ends?[batch.partition] != nil else { return }
+            state.batchCount += 1
             do throws(KafkaClientError) {
                 for record in try batch.records() where state.left > 0 {
                     if let end = state.ends?[batch.partition], record.offset >= end { break }
@@ -156,6 +161,20 @@ final class Printing: Sendable {
                 state.ends?[batch.partition] = nil
             }
             if state.left == 0 || state.ends?.isEmpty == true { state.isDone = true }
+        }
+    }
+
+    /// Ends with a failure when the partitions stay short of their ends, if they have any.
+    ///
+    /// A consumer waits for ever for a leader that has died, or a topic that was deleted.
+    func giveUpWhenNothingComes(for patience: Duration) async throws {
+        while let name = state.withLock({ $0.ends?.keys.first }) {
+            let count = state.withLock { $0.batchCount }
+            try await Task.sleep(for: patience)
+            guard state.withLock({ $0.batchCount == count && $0.ends?[name] != nil }) else {
+                continue
+            }
+            return take(.failed(name, .timedOut("\(name) brings nothing more")))
         }
     }
 

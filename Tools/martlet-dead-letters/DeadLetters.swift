@@ -83,7 +83,7 @@ struct List: ToolCommand {
             rightAligned: [4]
         )
         for row in rows { table.add(row) }
-        Terminal.put(table.text)
+        print(table.text, terminator: "")
         rows = []
     }
 }

@@ -145,13 +145,14 @@ struct LetterTopic {
         var next = offsets.lowerBound
         while next < offsets.upperBound {
             let part = LetterPart(next..<offsets.upperBound)
-            let start = [(PartitionName(name, partition), next)]
-            let consumer = await Consumer(client, from: start) { part.take($0) }
-            for await _ in part.end {}
-            await consumer.stop()
-            let (letters, behind) = try part.result.get()
-            next = behind
-            try await take(letters, next)
+            do {
+                let range = [PartitionName(name, partition): part.offsets]
+                try await client.read(range) { try part.add($0) }
+                next = offsets.upperBound
+            } catch let full as LetterPart.Full {
+                next = full.next
+            }
+            try await take(part.letters, next)
         }
     }
 
@@ -175,62 +176,35 @@ struct LetterTopic {
     }
 }
 
-/// Gathers what a consumer brings, until that is enough for one part.
+/// Gathers letters, until they are enough for one part.
 ///
-/// - Thread: `take` on the client's event loop.
+/// - Thread: `add` on the client's event loop.
 private final class LetterPart: Sendable {
-    private struct State {
-        var letters: [Letter] = []
-        var next: Int64
-        var bytes = 0
-        var failure: KafkaClientError?
-        var isDone = false
+    /// Ends the reading.
+    struct Full: Error {
+        /// Where the next part begins.
+        let next: Int64
     }
 
     private static let bytesMax = 1 << 20
-    /// Has no elements, and ends when the part is whole.
-    let end: AsyncStream<Void>
-    private let signal: AsyncStream<Void>.Continuation
-    private let offsets: Range<Int64>
-    private let state: Mutex<State>
+    let offsets: Range<Int64>
+    private let state = Mutex<(letters: [Letter], bytes: Int)>(([], 0))
 
-    init(_ offsets: Range<Int64>) {
-        self.offsets = offsets
-        state = Mutex(State(next: offsets.lowerBound))
-        (end, signal) = AsyncStream.makeStream()
-    }
+    init(_ offsets: Range<Int64>) { self.offsets = offsets }
 
-    var result: Result<([Letter], Int64), KafkaClientError> {
-        state.withLock { state in
-            state.failure.map { .failure($0) } ?? .success((state.letters, state.next))
-        }
-    }
+    var letters: [Letter] { state.withLock { $0.letters } }
 
-    func take(_ event: ConsumerEvent) {
-        state.withLock { state in
-            guard !state.isDone else { return }
-            switch event {
-            case .failed(_, let error): state.failure = error
-            case .end: state.next = offsets.upperBound
-            case .batch(let batch):
-                do throws(KafkaClientError) { try add(batch, to: &state) } catch {
-                    state.failure = error
-                }
+    func add(_ batch: FetchedBatch) throws {
+        let records = try batch.records()
+        let isFull = state.withLock { state in
+            for record in records where offsets.contains(record.offset) {
+                state.bytes += 256 + (record.value?.count ?? 0)
+                guard let history = DeadLetter(record.headers) else { continue }
+                let place = LetterPlace(partition: batch.partition.partition, offset: record.offset)
+                state.letters.append(Letter(place: place, record: record, history: history))
             }
-            state.isDone =
-                state.failure != nil || state.next == offsets.upperBound
-                || state.bytes >= Self.bytesMax
-            if state.isDone { signal.finish() }
+            return state.bytes >= Self.bytesMax
         }
-    }
-
-    private func add(_ batch: FetchedBatch, to state: inout State) throws(KafkaClientError) {
-        for record in try batch.records() where offsets.contains(record.offset) {
-            state.bytes += 256 + (record.value?.count ?? 0)
-            guard let history = DeadLetter(record.headers) else { continue }
-            let place = LetterPlace(partition: batch.partition.partition, offset: record.offset)
-            state.letters.append(Letter(place: place, record: record, history: history))
-        }
-        state.next = min(offsets.upperBound, batch.header.lastOffset.rawValue + 1)
+        if isFull { throw Full(next: min(offsets.upperBound, batch.next)) }
     }
 }

@@ -25,7 +25,8 @@ struct Retry: ToolCommand {
             A half message that nobody has decided is left out without --commit-half-messages, \
             and stays in the list. A letter that its topic refuses, for instance as too large, is \
             named, and the others are sent; the status is then 1. --all does not try it again: \
-            name it when the topic takes it.
+            name it when the topic takes it. The status is also 1 for a letter that has no copy \
+            of its message.
             """
     )
 
@@ -87,7 +88,9 @@ struct Retry: ToolCommand {
                     """
             )
         }
-        guard all || halves == 0 else { throw ToolFailure(.refused, "not all were sent back") }
+        guard all || halves == 0, sender.emptyCount == 0 else {
+            throw ToolFailure(.refused, "not all were sent back")
+        }
         if sender.counts.isEmpty, halves == 0 { Terminal.say("no dead letters to send back") }
     }
 
@@ -138,6 +141,8 @@ private final class LetterSender {
     private(set) var counts: [String: Int] = [:]
     /// How many their topics have refused.
     private(set) var refusedCount = 0
+    /// How many have no copy of their message.
+    private(set) var emptyCount = 0
     private let client: ClusterClient
     private let target: String?
     private let producer: Producer
@@ -161,6 +166,7 @@ private final class LetterSender {
         for (number, letter) in letters.enumerated() {
             guard !letter.history.reason.hasSuffix(DeadLetter.withoutContent) else {
                 Terminal.say("\(letter.place) is left out: it has no copy of \(letter.origin)")
+                emptyCount += 1
                 continue
             }
             // The broker makes such a key for a compacted dead letter topic.

@@ -72,14 +72,8 @@ struct List: ToolCommand {
             key = message.key.map { String(decoding: $0, as: UTF8.self) }
         }
 
-        /// A key may hold anything, also what a terminal would obey.
-        var shownKey: String {
-            guard let key else { return "-" }
-            let plain = key.unicodeScalars.prefix(40).map {
-                $0.properties.generalCategory == .control ? "?" : Character($0)
-            }
-            return String(plain)
-        }
+        /// The start of the key; a table escapes what a terminal would obey.
+        var shownKey: String { key.map { String($0.unicodeScalars.prefix(40)) } ?? "-" }
     }
 
     func validate() throws {

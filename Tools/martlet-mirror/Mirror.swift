@@ -39,7 +39,12 @@ struct Mirror: ToolCommand {
             stopped or killed at any time and goes on when it is started again: nothing is \
             lost. Nothing is copied twice either, unless this cluster fails at the same moment, \
             or somebody deletes that topic. Run one mirror for each topic, and let nobody else \
-            write to the copies before it has ended.
+            write to the copies before it has ended. Records that a topic has here when its \
+            copying begins stay, and the mirror warns of them.
+
+            A named topic that does not exist there is told of, and so are topics and offsets of \
+            groups that this cluster does not take. The rest is copied; with --exit the status is \
+            then 1.
             """
     )
 

@@ -30,7 +30,7 @@ struct MirrorLoop {
     private var lastEnd = ContinuousClock.now
     /// Whether that was said, and has not changed for long.
     private var isEndTold = false
-    /// The topics that were not copied when that was said.
+    /// What was not copied when that was said.
     private var toldLacking: [String] = []
     /// When it was last said how much is left.
     private var lastWord = ContinuousClock.now
@@ -69,7 +69,7 @@ struct MirrorLoop {
     mutating func run() async throws {
         var found = try await topics.look()
         guard !found.partitions.isEmpty else {
-            guard topics.lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
+            guard lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
             throw ToolFailure(
                 .refused,
                 "there is no such topic to copy",
@@ -95,10 +95,13 @@ struct MirrorLoop {
             "martlet mirror: copied \(Words.count(copiedRecords, "record")) of "
                 + Words.count(found.partitions.count, "partition")
         )
-        guard topics.lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
+        guard lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
     }
 
-    private var notCopied: String { "not copied: \(topics.lacking.joined(separator: ", "))" }
+    /// The topics and the offsets of groups that are wanted, and not copied now.
+    private var lacking: [String] { topics.lacking + (groups?.lacking ?? []) }
+
+    private var notCopied: String { "not copied: \(lacking.joined(separator: ", "))" }
 
     /// Says what the topics have that no mirror copies, and returns these lines.
     private func tellOfNotCopied(
@@ -152,7 +155,7 @@ struct MirrorLoop {
             try await note(session, found)
             await session.flush()
             if let failure = session.failure { throw failure }
-            if next == nil { try await groups?.copy(session.progress) }
+            if next == nil { try await groups?.copy(session.progress, looksForGap: true) }
             copiedRecords += session.recordCount
             await session.close()
             if let next { found = next }
@@ -183,6 +186,12 @@ struct MirrorLoop {
             plan = try await self.plan(found)
         }
         for (name, start) in plan { Self.tell(start.remark, name) }
+        for topic in Set(plan.filter { $1.remark == .appended }.keys.map(\.topic)).sorted() {
+            Terminal.say(
+                "martlet mirror: warning: '\(topic)' has records here already; those from there "
+                    + "come behind them, with other offsets"
+            )
+        }
         return await CopySession(to: target, plan, tails: try await target.tails(plan))
     }
 
@@ -228,7 +237,8 @@ struct MirrorLoop {
 
     private static func tell(_ remark: CopyStart.Remark?, _ name: PartitionName) {
         switch remark {
-        case nil: break
+        // The latter is told once for a whole topic.
+        case nil, .appended: break
         case .startedOver:
             Terminal.say(
                 "martlet mirror: \(name) is another one than before: it is copied from its start"
@@ -277,7 +287,7 @@ struct MirrorLoop {
                 if now != found { return now }
                 lastLook = .now
             }
-            tellProgress(session, &mark)
+            try await tellProgress(session, &mark)
         }
     }
 
@@ -286,9 +296,10 @@ struct MirrorLoop {
     ///
     /// A busy topic always has records on their way. So `mark` holds ends that were seen at a time:
     /// once the copy has passed them, it is no further behind than that time, and gets new ones.
-    private mutating func tellProgress(_ session: CopySession, _ mark: inout SeenEnds) {
+    private mutating func tellProgress(_ session: CopySession, _ mark: inout SeenEnds) async throws
+    {
         // This holds also for the time in which a cluster did not answer.
-        if isBehind || toldLacking != topics.lacking { isEndTold = false }
+        if isBehind || toldLacking != lacking { isEndTold = false }
         let lag = session.lag(to: mark.ends)
         if lag == 0 {
             lastEnd = mark.time
@@ -296,7 +307,9 @@ struct MirrorLoop {
         }
         guard isBehind else {
             guard lag == 0, !isEndTold, !endsWhenCopied else { return }
-            (isEndTold, toldLacking) = (true, topics.lacking)
+            // Whoever reads this moves the consumers.
+            try await groups?.copy(session.progress, looksForGap: true)
+            (isEndTold, toldLacking) = (true, lacking)
             let state =
                 toldLacking.isEmpty ? "everything is copied" : "\(notCopied); the rest is copied"
             return Terminal.say("martlet mirror: \(state); new records follow as they come")

@@ -1,4 +1,5 @@
 import KafkaClient
+import Model
 import ToolSupport
 
 /// Commits here what consumer groups have committed there.
@@ -7,6 +8,16 @@ struct MirroredGroups {
     private let target: ClusterClient
     /// The highest offsets that were committed here or found passed, by group.
     private var known: [String: [PartitionName: Int64]] = [:]
+    /// Why offsets were refused here the last time, by group.
+    private var refusals: [String: String] = [:]
+    /// Whether groups may have been missing in the list of the other cluster.
+    private var hasGap = false
+
+    /// What was not copied the last time, in words.
+    var lacking: [String] {
+        refusals.keys.sorted().map { "the offsets of group '\($0)'" }
+            + (hasGap ? ["the offsets of groups whose coordinator does not answer"] : [])
+    }
 
     init(from source: ClusterClient, to target: ClusterClient) {
         self.source = source
@@ -17,8 +28,15 @@ struct MirroredGroups {
     ///
     /// Offsets here never go back: consumers may have moved already. Those of a group that has
     /// members here are left to them. Those that have expired here are committed again.
-    mutating func copy(_ progress: [PartitionName: CopyProgress]) async throws(KafkaClientError) {
-        for group in try await source.groups() where group.kind != .share {
+    ///
+    /// - Parameter looksForGap: whether ``lacking`` is told next; that needs all metadata there.
+    mutating func copy(
+        _ progress: [PartitionName: CopyProgress],
+        looksForGap: Bool = false
+    ) async throws(KafkaClientError) {
+        let groups = try await list(looksForGap: looksForGap || hasGap)
+        var reasons: [String: String] = [:]
+        for group in groups where group.kind != .share {
             var wanted: [PartitionName: GroupOffset] = [:]
             for (name, committed) in try await source.offsets(ofGroup: group.name) {
                 guard let offset = progress[name]?.translate(committed.offset) else { continue }
@@ -31,23 +49,43 @@ struct MirroredGroups {
                 known[group.name, default: [:]][name] = reached
                 wanted[name] = nil
             }
-            try await commit(wanted, to: group.name)
+            guard let error = try await commit(wanted, to: group.name) else { continue }
+            reasons[group.name] = "\(error)"
+            guard refusals[group.name] != "\(error)" else { continue }
+            Terminal.say("martlet mirror: group '\(group.name)' takes no offsets here: \(error)")
         }
+        refusals = reasons
     }
 
+    /// The groups there; a coordinator that is just changing gets two seconds.
+    private mutating func list(looksForGap: Bool) async throws(KafkaClientError) -> [ListedGroup] {
+        guard looksForGap else { return try await source.groups() }
+        var found = try await source.groupsAndGap()
+        for _ in 0..<2 where found.mayLackSome && !hasGap {
+            try? await Task.sleep(for: .seconds(1))
+            found = try await source.groupsAndGap()
+        }
+        hasGap = found.mayLackSome
+        return found.groups
+    }
+
+    /// Commits offsets; gives the reason if some are refused.
     private mutating func commit(
         _ offsets: [PartitionName: GroupOffset],
         to group: String
-    ) async throws(KafkaClientError) {
-        guard !offsets.isEmpty else { return }
+    ) async throws(KafkaClientError) -> KafkaClientError? {
+        guard !offsets.isEmpty else { return nil }
         do throws(KafkaClientError) {
             let refused = try await target.commit(offsets, toGroup: group)
             for (name, committed) in offsets where refused[name] == nil {
                 known[group, default: [:]][name] = committed.offset
             }
+            // Always the same one, so that it is told once.
+            return refused.values.min { $0.description < $1.description }
         } catch {
-            // It has members here, who say themselves how far they are.
-            guard case .refused = error else { throw error }
+            guard case .refused(let code, _) = error else { throw error }
+            // Members here say themselves how far they are.
+            return code == .unknownMemberID ? nil : error
         }
     }
 }

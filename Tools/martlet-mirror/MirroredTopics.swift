@@ -20,7 +20,7 @@ struct MirroredTopics {
     private var settled: [String: [String: String]] = [:]
     /// The topics that cannot be copied.
     private(set) var givenUp: Set<String> = []
-    /// The topics that could not be made here at the last look, and why.
+    /// The topics that could not be read there or made here at the last look, and why.
     private var postponed: [String: String] = [:]
 
     /// The topics that are not copied now, for whatever reason.
@@ -46,12 +46,8 @@ struct MirroredTopics {
 
     /// Looks for what is there, and makes it so here.
     mutating func look() async throws(KafkaClientError) -> Found {
-        let there = try await source.describe(topics: nil).topics.filter {
-            choice.contains($0.name) && !$0.isInternal && !givenUp.contains($0.name)
-                && $0.error == nil && !$0.partitions.isEmpty
-        }
+        let there = try await lookThere()
         let names = there.map(\.name)
-        postponed = postponed.filter { names.contains($0.key) }
         guard !names.isEmpty else { return Found() }
         let cluster = try await target.describe(topics: names)
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
@@ -74,6 +70,37 @@ struct MirroredTopics {
             }
         }
         return found
+    }
+
+    /// The chosen topics that can be read there; the others are postponed.
+    private mutating func lookThere() async throws(KafkaClientError) -> [TopicDescription] {
+        let chosen = try await source.describe(topics: nil).topics.filter {
+            choice.contains($0.name) && !$0.isInternal
+        }
+        let earlier = postponed
+        postponed = [:]
+        for name in choice.missing(among: chosen.map(\.name)) {
+            let reason = "it does not exist there, or may not be copied"
+            postpone(name, reason, earlierReason: earlier[name])
+        }
+        var readable: [TopicDescription] = []
+        for topic in chosen where !givenUp.contains(topic.name) {
+            if topic.error == nil, !topic.partitions.isEmpty {
+                postponed[topic.name] = earlier[topic.name]
+                readable.append(topic)
+            } else {
+                let reason = "the other cluster does not tell its partitions"
+                postpone(topic.name, reason, earlierReason: earlier[topic.name])
+            }
+        }
+        return readable
+    }
+
+    /// Leaves a topic to the next look, and says why unless that was said.
+    private mutating func postpone(_ topic: String, _ reason: String, earlierReason: String?) {
+        postponed[topic] = reason
+        guard reason != earlierReason else { return }
+        Terminal.say("martlet mirror: '\(topic)' is not copied for now: \(reason)")
     }
 
     /// Creates a topic, or gives it the partitions that it lacks; false if there was nothing to do.
@@ -107,9 +134,7 @@ struct MirroredTopics {
         case .refused(.topicAlreadyExists, _): break
         case let error?:
             // A controller or a broker may only be away: the next look tries again.
-            postponed[topic.name] = "\(error)"
-            guard earlierReason != "\(error)" else { break }
-            Terminal.say("martlet mirror: '\(topic.name)' is not copied for now: \(error)")
+            postpone(topic.name, "\(error)", earlierReason: earlierReason)
         }
         return false
     }

@@ -34,7 +34,7 @@ struct LineSource {
                 break
             }
             rest += buffer[..<count]
-            let records = takeLines()
+            let records = takeLines(newCount: count)
             if !records.isEmpty { return records }
         }
         guard !rest.isEmpty else { return nil }
@@ -44,10 +44,12 @@ struct LineSource {
         return [makeRecord(last[...], lineNumber)]
     }
 
-    private mutating func takeLines() -> [OutgoingRecord] {
+    /// Only the bytes that are new are searched: a long line comes in many pieces.
+    private mutating func takeLines(newCount: Int) -> [OutgoingRecord] {
         var records: [OutgoingRecord] = []
         var start = 0
-        while let end = rest[start...].firstIndex(of: UInt8(ascii: "\n")) {
+        let new = rest.count - newCount
+        while let end = rest[max(start, new)...].firstIndex(of: UInt8(ascii: "\n")) {
             lineNumber += 1
             records.append(makeRecord(rest[start..<end], lineNumber))
             start = end + 1

@@ -85,7 +85,12 @@ struct Produce: ToolCommand {
             options.deliveryTimeout = client.options.deadline
             let producer = await Producer(client, options: options) { losses.take($1) }
             var source = LineSource(makeRecord: recordMaker(partitions: Int32(count)))
-            while let records = source.next() { try await producer.send(records) }
+            while let records = source.next() {
+                losses.tellFirst()
+                try await producer.send(records)
+                // No answers hold the input back, so that all of it would wait in memory.
+                if options.acks == .none { await producer.flush() }
+            }
             await producer.flush()
             await producer.close()
             return (source.lineNumber, source.failure)
@@ -154,6 +159,7 @@ private final class Losses: Sendable {
         var lines: [UInt64] = []
         var first: KafkaClientError?
         var mayExist = false
+        var isTold = false
     }
 
     private let state = Mutex(State())
@@ -165,6 +171,18 @@ private final class Losses: Sendable {
             $0.lines = Array(($0.lines + report.tags).prefix(10))
             $0.first = $0.first ?? error
             $0.mayExist = $0.mayExist || report.mayExist
+        }
+    }
+
+    /// Says once that records are lost: the input may never end.
+    func tellFirst() {
+        state.withLock { state in
+            guard !state.isTold, let error = state.first, let line = state.lines.first else {
+                return
+            }
+            state.isTold = true
+            let fate = state.mayExist ? "may not be" : "is not"
+            Terminal.say("martlet produce: line \(line) \(fate) written: \(error); going on")
         }
     }
 

@@ -20,7 +20,8 @@ struct Restore: ToolCommand {
 
             Records have the offsets that they had if the backup begins at offset 0 and has no \
             gaps. Consumer groups go on with the same records in any case. With --as they are left \
-            alone: they read the topic of the old name.
+            alone: they read the topic of the old name. A group that takes no offsets, for \
+            instance because it has members, is named; the status is then 1.
 
               martlet restore /backup/kafka                       everything
               martlet restore /backup/kafka orders --as orders-of-may --no-retention
@@ -69,10 +70,8 @@ struct Restore: ToolCommand {
         let folder = BackupFolder(folder)
         let manifest: BackupManifest
         do throws(BackupError) { manifest = try chosen(folder) } catch { throw Self.refusal(error) }
-        for name in topics where !name.contains(where: { "*?[".contains($0) }) {
-            guard manifest.topics.contains(where: { $0.name == name }) else {
-                throw ToolFailure(.refused, "the backup has no such topic: '\(name)'")
-            }
+        if let name = TopicChoice(topics).missing(among: manifest.topics.map(\.name)).first {
+            throw ToolFailure(.refused, "the backup has no such topic: '\(name)'")
         }
         guard !manifest.topics.isEmpty else {
             throw ToolFailure(.refused, "the backup has no such topic")
@@ -97,20 +96,36 @@ struct Restore: ToolCommand {
             if let problem = problems.first { throw Self.refusal(problem) }
         }
         try await cluster.withClient("martlet-restore") { client in
-            try await refuseExisting(manifest.topics.map { newName ?? $0.name }, client)
-            for topic in manifest.topics {
-                let run = TopicRestore(
-                    topic,
-                    commits: manifest.commits.filter { $0.topic == topic.name },
-                    as: newName ?? topic.name,
-                    from: folder,
-                    to: client
-                )
-                try await run.perform(replicationFactor: replicationFactor)
-                // Under a new name the topic is a copy, and the groups may live.
-                if groups, newName == nil { try await run.commit() }
-            }
+            try await restore(manifest, from: folder, to: client)
         }
+    }
+
+    private func restore(
+        _ manifest: BackupManifest,
+        from folder: BackupFolder,
+        to client: ClusterClient
+    ) async throws {
+        try await refuseExisting(manifest.topics.map { newName ?? $0.name }, client)
+        var isWhole = true
+        for topic in manifest.topics {
+            let run = TopicRestore(
+                topic,
+                commits: manifest.commits.filter { $0.topic == topic.name },
+                as: newName ?? topic.name,
+                from: folder,
+                to: client
+            )
+            try await run.perform(replicationFactor: replicationFactor)
+            // Under a new name the topic is a copy, and the groups may live.
+            if groups, newName == nil { try await run.commit() }
+            isWhole = isWhole && run.isWhole
+        }
+        guard !isWhole else { return }
+        throw ToolFailure(
+            .refused,
+            "all records are restored, but not all settings and offsets of groups",
+            advice: "Set what is named above: martlet topic alter, martlet group reset"
+        )
     }
 
     /// The part of the backup that is wanted.

@@ -14,6 +14,7 @@ final class TopicRestore: Sendable {
         var recordCount = 0
         /// How many records are older than the topic's `retention.ms`.
         var expiredCount = 0
+        var isWhole = true
     }
 
     private typealias Setting = (name: String, value: String)
@@ -41,6 +42,9 @@ final class TopicRestore: Sendable {
         self.folder = folder
         self.client = client
     }
+
+    /// False if offsets of a group were refused, or a setting that was lifted stays so.
+    var isWhole: Bool { state.withLock { $0.isWhole } }
 
     /// Creates the topic and writes everything.
     func perform(replicationFactor: Int16?) async throws {
@@ -135,6 +139,7 @@ final class TopicRestore: Sendable {
             let reset = own.isEmpty ? [setting] : []
             let outcomes = try await client.alter(topics: [name], set: own, reset: reset)
             guard let error = outcomes.first?.error else { continue }
+            state.withLock { $0.isWhole = false }
             Terminal.say(
                 "martlet restore: \(setting) of '\(name)' is not as in the backup: \(error)"
             )
@@ -231,6 +236,7 @@ final class TopicRestore: Sendable {
     }
 
     private func tell(_ group: String, _ reason: String) {
+        state.withLock { $0.isWhole = false }
         Terminal.say(
             "martlet restore: the offsets of group '\(group)' were not restored: \(reason)"
         )

@@ -65,9 +65,10 @@ struct Trim: ToolCommand {
             guard !partitions.isEmpty else {
                 throw ToolFailure(.refused, "'\(name)' has no partition \(partition ?? 0)")
             }
+            let places = partitions.map { PartitionName(name, $0) }
+            try await refuseOffsetBehindEnd(of: places, client)
             // What is written while the question waits was not shown, and stays.
-            let shown =
-                yes ? [:] : try await ask(partitions.map { PartitionName(name, $0) }, client)
+            let shown = yes ? [:] : try await ask(places, client)
             for id in partitions {
                 let place = PartitionName(name, id)
                 do throws(KafkaClientError) {
@@ -82,6 +83,17 @@ struct Trim: ToolCommand {
                 }
             }
         }
+    }
+
+    /// Refuses an offset that one partition lacks, before the others have lost their records.
+    private func refuseOffsetBehindEnd(
+        of partitions: [PartitionName],
+        _ client: ClusterClient
+    ) async throws {
+        guard let offset, offset > 0 else { return }
+        let ends = try await client.offsets(of: partitions, at: .latest)
+        guard let short = partitions.first(where: { ends[$0] ?? offset < offset }) else { return }
+        throw explained(.refused(.offsetOutOfRange, message: nil), partition: short.partition)
     }
 
     /// Shows what would go, and asks; nothing is asked where there is nothing.

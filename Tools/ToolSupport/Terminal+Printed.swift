@@ -1,0 +1,16 @@
+// `stdout` is a variable in C, and its functions take a lock.
+@preconcurrency import Glibc
+
+extension Terminal {
+    /// Writes what `print` still holds back, and fails if any of it could not be stored.
+    ///
+    /// A reader that has gone is no failure, so only files and devices count.
+    static func finishPrinting() throws(ToolFailure) {
+        let reason = fflush(stdout) == 0 ? "is the disk full?" : String(cString: strerror(errno))
+        var file = stat()
+        guard ferror(stdout) != 0, fstat(STDOUT_FILENO, &file) == 0,
+            [S_IFREG, S_IFCHR].contains(file.st_mode & S_IFMT)
+        else { return }
+        throw ToolFailure(.refused, "cannot write: \(reason)")
+    }
+}
