@@ -117,14 +117,7 @@ import Testing
             var cluster = cluster(partitions: 1, led: 1)
             cluster.topics[0].partitions[0].inSync = inSync
             cluster.brokers[0].condition = BrokerCondition(diskState: 0, damagedCopies: 1)
-            let report = ClusterReport(
-                cluster: cluster,
-                moves: [],
-                controllers: .failure(.closed),
-                copiesMin: [:],
-                leavingBrokers: [],
-                addresses: [:]
-            )
+            let report = ClusterReport(of: cluster)
             return Finding.all(report).first { $0.what.contains("damaged data") }?.advice
         }
         #expect(advice(inSync: [1])?.hasPrefix("No other copy can repair") == true)
@@ -157,14 +150,7 @@ import Testing
             removing: [1]
         )
         let overview = Overview(
-            ClusterReport(
-                cluster: cluster(partitions: 2, led: 2),
-                moves: [move],
-                controllers: .failure(.closed),
-                copiesMin: [:],
-                leavingBrokers: [],
-                addresses: [:]
-            )
+            ClusterReport(of: cluster(partitions: 2, led: 2), moves: [move])
         )
         #expect(overview.moveCount == 1 && overview.moves.map(\.adding) == [[2]])
         #expect(overview.brokers.map(\.replicasGoing) == [1, 0])
@@ -183,12 +169,7 @@ import Testing
             return broker
         }
         let report = ClusterReport(
-            cluster: ClusterDescription(controllerID: 1, brokers: brokers, topics: []),
-            moves: [],
-            controllers: .failure(.closed),
-            copiesMin: [:],
-            leavingBrokers: [],
-            addresses: [:]
+            of: ClusterDescription(controllerID: 1, brokers: brokers, topics: [])
         )
         #expect(report.verdict.contains("2 brokers need attention"))
         let findings = Array(Finding.all(report).suffix(2))
@@ -207,12 +188,7 @@ import Testing
             TopicDescription(name: $0, id: .zero, isInternal: false, partitions: [])
         }
         var report = ClusterReport(
-            cluster: ClusterDescription(controllerID: 1, brokers: [], topics: topics),
-            moves: [],
-            controllers: .failure(.closed),
-            copiesMin: [:],
-            leavingBrokers: [],
-            addresses: [:]
+            of: ClusterDescription(controllerID: 1, brokers: [], topics: topics)
         )
         report.deadLetterTopics = ["jobs": "dead", "mail": "there", "deleted": "dead"]
         let findings = Finding.all(report)
@@ -244,14 +220,7 @@ import Testing
                     )
                 ]
             )
-            let report = ClusterReport(
-                cluster: cluster,
-                moves: [],
-                controllers: .failure(.closed),
-                copiesMin: [:],
-                leavingBrokers: [],
-                addresses: [:]
-            )
+            let report = ClusterReport(of: cluster)
             return Finding.all(report)[1].advice
         }
         #expect(advice(others: [1, 2]).hasSuffix("replace-broker 4"))
@@ -310,5 +279,19 @@ import Testing
     private final class Counter: Sendable {
         private let count = Atomic(0)
         func next() -> Int { count.add(1, ordering: .relaxed).newValue }
+    }
+}
+
+extension ClusterReport {
+    /// A report that knows nothing but a cluster and its moves.
+    fileprivate init(of cluster: ClusterDescription, moves: [ReassignmentDescription] = []) {
+        self.init(
+            cluster: cluster,
+            moves: moves,
+            controllers: .failure(.closed),
+            copiesMin: [:],
+            leavingBrokers: [],
+            addresses: [:]
+        )
     }
 }

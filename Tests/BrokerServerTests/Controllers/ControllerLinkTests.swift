@@ -102,43 +102,60 @@ import Testing
         ) async -> [Result<Request.Response, InterBrokerError>] { [] }
     }
 
-    private static func configuration(
-        _ controllers: [InterBrokerTarget]
-    ) -> ControllerLink.Configuration {
-        var configuration = ControllerLink.Configuration.ofFirstBroker(controllers)
-        configuration.retryInterval = .milliseconds(1)
-        return configuration
-    }
+    /// A broker and its state file, for which links are made.
+    private struct Machine {
+        let broker: TestBroker
+        let state: BrokerStateFile
+        private let files: MemoryFiles
+        private let executor: ThreadExecutor
 
-    private static func open(
-        _ files: MemoryFiles,
-        _ executor: ThreadExecutor
-    ) throws -> BrokerStateFile {
-        try BrokerStateFile.open(directory: "/state", broker: 1, files: files, executor: executor)
+        init() async throws {
+            broker = try await TestBroker.start()
+            (files, executor) = (MemoryFiles(), ThreadExecutor(name: "state"))
+            try files.makeDirectory("/state")
+            state = try .open(directory: "/state", broker: 1, files: files, executor: executor)
+        }
+
+        /// The state file as a new start finds it.
+        func reopened() throws -> BrokerStateFile {
+            try .open(directory: "/state", broker: 1, files: files, executor: executor)
+        }
+
+        /// A link to controller 1, unless `change` names others.
+        func link(
+            _ seen: Controllers.Seen,
+            state: BrokerStateFile? = nil,
+            change: (inout ControllerLink.Configuration) -> Void = { _ in }
+        ) -> ControllerLink {
+            var configuration = ControllerLink.Configuration.ofFirstBroker()
+            configuration.retryInterval = .milliseconds(1)
+            change(&configuration)
+            return ControllerLink(
+                configuration,
+                state: state ?? self.state,
+                logger: broker.log.logger
+            ) { Controllers(caller: $0, limit: $1, seen: seen) }
+        }
+
+        func stop() async throws {
+            try await broker.stop()
+            executor.stop()
+        }
     }
 
     @Test func `the controllers of the metadata are asked when those of the settings are gone`()
         async throws
     {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
-        try await state.save(TestController.cluster)
+        let machine = try await Machine()
+        try await machine.state.save(TestController.cluster)
         func makeLink(_ state: BrokerStateFile, _ seen: Controllers.Seen) -> ControllerLink {
-            let configuration = Self.configuration([
-                InterBrokerTarget(id: 9, address: "gone:9190")
-            ])
-            return ControllerLink(
-                configuration,
-                state: state,
-                logger: broker.log.logger
-            ) { Controllers(caller: $0, limit: $1, seen: seen) }
+            machine.link(seen, state: state) {
+                $0.controllers = [InterBrokerTarget(id: 9, address: "gone:9190")]
+            }
         }
         let lost = Controllers.Seen()
         await #expect(throws: InterBrokerError.noControllerLeader(addresses: "gone:9190")) {
-            try await makeLink(state, lost).ask(
+            try await makeLink(machine.state, lost).ask(
                 ControllerCreateTopicsRequest(topics: []),
                 attempts: 2
             )
@@ -149,14 +166,14 @@ import Testing
             address: "c1:9190",
             state: .voting
         )
-        _ = try await broker.reference.run { broker in
+        _ = try await machine.broker.reference.run { broker in
             (broker.controllers as? TestController)?.commit(.controllersFounded([founder]))
         }
-        await makeLink(state, lost).remember(
-            try await broker.reference.run { $0.metadata.controllers }
+        await makeLink(machine.state, lost).remember(
+            try await machine.broker.reference.run { $0.metadata.controllers }
         )
         // Also after a restart.
-        let reopened = try Self.open(files, executor)
+        let reopened = try machine.reopened()
         #expect(reopened.controllers == [InterBrokerTarget(id: 1, address: "c1:9190")])
         let link = makeLink(reopened, Controllers.Seen())
         #expect(await link.controllers.map(\.id) == [1, 9])
@@ -170,55 +187,39 @@ import Testing
             )
         }
         _ = try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 2)
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 
     @Test func `a leader that falls silent is not waited for as long as a call may take`()
         async throws
     {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
+        let machine = try await Machine()
         let seen = Controllers.Seen()
-        var configuration = Self.configuration([
-            InterBrokerTarget(id: 1, address: "c1:9190"),
-            InterBrokerTarget(id: 2, address: "c2:9190"),
-        ])
-        configuration.heartbeatInterval = .milliseconds(1)
-        configuration.patience = .milliseconds(1)
-        let link = ControllerLink(
-            configuration,
-            state: state,
-            logger: broker.log.logger
-        ) { Controllers(caller: $0, limit: $1, seen: seen) }
+        let link = machine.link(seen) { configuration in
+            configuration.controllers.append(InterBrokerTarget(id: 2, address: "c2:9190"))
+            configuration.heartbeatInterval = .milliseconds(1)
+            configuration.patience = .milliseconds(1)
+        }
         func registrations() -> Int {
             seen.types.withLock { $0.count { $0 == .registerBroker } }
         }
-        let work = Task { await link.run(for: broker.reference) }
+        let work = Task { await link.run(for: machine.broker.reference) }
         while registrations() == 0 { await Task.yield() }
         seen.leader.withLock { $0 = "c2:9190" }
         seen.silent.withLock { $0 = "c1:9190" }
         while registrations() == 1 { await Task.yield() }
         work.cancel()
         await work.value
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 
     @Test func `a controller that has begun another cluster is not taken for the leader`()
         async throws
     {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
-        try await state.save(TestController.cluster)
+        let machine = try await Machine()
+        try await machine.state.save(TestController.cluster)
         let seen = Controllers.Seen()
-        let link = Self.makeLink(broker, state, seen) {
+        let link = machine.link(seen) {
             $0.controllers.append(InterBrokerTarget(id: 2, address: "c2:9190"))
         }
         let request = ControllerCreateTopicsRequest(topics: [])
@@ -228,77 +229,54 @@ import Testing
         seen.leader.withLock { $0 = "c2:9190" }
         _ = try await link.ask(request)
         #expect(await link.leaderAddress == "c2:9190")
-        let alone = Self.makeLink(broker, state, seen) { _ in }
+        let alone = machine.link(seen)
         let nobody = InterBrokerError.noControllerLeader(addresses: "c1:9190 (of another cluster)")
         await #expect(throws: nobody) { try await alone.ask(request, attempts: 3) }
-        let lines = broker.log.texts.filter { $0.contains("1 at c1:9190 belongs to cluster") }
+        let lines = machine.broker.log.texts.filter {
+            $0.contains("1 at c1:9190 belongs to cluster")
+        }
         #expect(lines.count == 2, "once for each link")
-        try await broker.stop()
-        executor.stop()
-    }
-
-    private static func makeLink(
-        _ broker: TestBroker,
-        _ state: BrokerStateFile,
-        _ seen: Controllers.Seen,
-        change: (inout ControllerLink.Configuration) -> Void
-    ) -> ControllerLink {
-        var configuration = configuration([InterBrokerTarget(id: 1, address: "c1:9190")])
-        change(&configuration)
-        return ControllerLink(
-            configuration,
-            state: state,
-            logger: broker.log.logger
-        ) { Controllers(caller: $0, limit: $1, seen: seen) }
+        try await machine.stop()
     }
 
     @Test func `the leader that is called gets the key, with every call that shows life`()
         async throws
     {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
+        let machine = try await Machine()
         var random = SystemRandomNumberGenerator()
-        let gate = OrderGate(key: OrderKey(using: &random), newest: 0, store: state)
+        let gate = OrderGate(key: OrderKey(using: &random), newest: 0, store: machine.state)
         let seen = Controllers.Seen()
-        let link = Self.makeLink(broker, state, seen) { $0.orders = gate }
-        let work = Task { await link.run(for: broker.reference) }
+        let link = machine.link(seen) { $0.orders = gate }
+        let work = Task { await link.run(for: machine.broker.reference) }
         while seen.keys.withLock({ $0.count }) < 2 { await Task.yield() }
         #expect(seen.keys.withLock { $0.values.allSatisfy { $0 == gate.key } })
         // This leader says nothing of keys: it is of an older release, and is obeyed without one.
         while (try? await gate.admit(1, showing: nil)) == nil { await Task.yield() }
-        #expect(broker.log.texts.contains { $0.contains("shows no key with its orders") })
+        #expect(machine.broker.log.texts.contains { $0.contains("shows no key with its orders") })
         #expect(link.admission == .member)
         work.cancel()
         await work.value
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 
     @Test func `a broker under another one's number ends, and says why once`() async throws {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
+        let machine = try await Machine()
         let seen = Controllers.Seen()
         seen.refusal.withLock { $0 = .brokerIDInUse("broker 1 was heard a moment ago") }
         let reasons = Mutex<[String]>([])
         let removals = Mutex<[String]>([])
-        let link = Self.makeLink(broker, state, seen) { configuration in
+        let link = machine.link(seen) { configuration in
             configuration.rejected = { reason in reasons.withLock { $0.append(reason) } }
             configuration.removed = { reason in removals.withLock { $0.append(reason) } }
         }
-        let work = Task { await link.run(for: broker.reference) }
+        let work = Task { await link.run(for: machine.broker.reference) }
         func registrations() -> Int { seen.types.withLock { $0.count { $0 == .registerBroker } } }
         while registrations() < 3 { await Task.yield() }
         #expect(reasons.withLock { $0 } == [], "time will tell")
         seen.refusal.withLock { $0 = .brokerIDTaken("broker 1 is at b9:9192") }
         while reasons.withLock({ $0.isEmpty }) { await Task.yield() }
         #expect(reasons.withLock { $0.first } == "broker 1 is at b9:9192")
-        let lines = broker.log.texts.filter { $0.contains("does not take this broker") }
+        let lines = machine.broker.log.texts.filter { $0.contains("does not take this broker") }
         #expect(lines.count == 2, "\(lines)")
         seen.refusal.withLock { $0 = .decommissioned(1) }
         while removals.withLock({ $0.isEmpty }) { await Task.yield() }
@@ -306,17 +284,13 @@ import Testing
         #expect(reasons.withLock { $0.count } == 1)
         work.cancel()
         await work.value
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 
     @Test func `a directory that was refused as an older copy stays one until it is accepted`()
         async throws
     {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
+        let machine = try await Machine()
         /// Starts on what the directory holds, and returns what the controllers were told first.
         func start(
             found: UInt64,
@@ -326,14 +300,13 @@ import Testing
             let seen = Controllers.Seen()
             seen.refusal.withLock { $0 = refusal }
             let reasons = Mutex<[String]>([])
-            let link = Self.makeLink(broker, try Self.open(files, executor), seen) {
-                configuration in
+            let link = machine.link(seen, state: try machine.reopened()) { configuration in
                 configuration.rejected = { reason in reasons.withLock { $0.append(reason) } }
                 configuration.heartbeatInterval = .milliseconds(1)
                 configuration.logAge = { LogAge(found: found, reached: 99, acceptance: acceptance) }
                 configuration.acceptance = acceptance
             }
-            let work = Task { await link.run(for: broker.reference) }
+            let work = Task { await link.run(for: machine.broker.reference) }
             if refusal == nil {
                 while seen.reached.withLock({ $0.isEmpty }) { await Task.yield() }
                 let age = LogAge(found: found, reached: 99, acceptance: acceptance)
@@ -361,38 +334,32 @@ import Testing
         #expect(try await start(found: 10, acceptance: 3) == accepted)
         let next = LogAge(found: 11, reached: 99, acceptance: 3)
         #expect(try await start(found: 11, acceptance: 3) == next)
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 
     @Test func `further data directories are told with the registration and with each heartbeat`()
         async throws
     {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
+        let machine = try await Machine()
         let place = KnownDirectory(path: "/disk2", id: DirectoryID(UniqueID(high: 1, low: 2)))
-        try await state.save([place])
+        try await machine.state.save([place])
         let age = LogAge(found: 4, reached: 6)
         // The controllers have refused it, and let it in now: from then on, all of it is told.
         let refused = FurtherDirectory(directoryID: place.id, logAge: LogAge(found: 3, reached: 3))
-        try await state.refused([refused])
+        try await machine.state.refused([refused])
         let seen = Controllers.Seen()
-        let link = Self.makeLink(broker, state, seen) { configuration in
+        let link = machine.link(seen) { configuration in
             configuration.heartbeatInterval = .milliseconds(1)
             configuration.logAge = { LogAge(found: 1, reached: 2) }
             configuration.furtherLogs = { [FurtherLog(id: place.id, age: age, acceptance: 0)] }
         }
-        let work = Task { await link.run(for: broker.reference) }
+        let work = Task { await link.run(for: machine.broker.reference) }
         while seen.further.withLock({ $0.count }) < 3 { await Task.yield() }
         let whole = FurtherDirectory(directoryID: place.id, logAge: age)
         #expect(seen.further.withLock { Array($0.prefix(3)) } == [[refused], [whole], [whole]])
         work.cancel()
         await work.value
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 
     @Test func `each acceptance of a copy is newer than the last, also of the same backup`() throws
@@ -416,23 +383,14 @@ import Testing
     }
 
     @Test func `what needs a cluster waits until the broker belongs to one`() async throws {
-        let broker = try await TestBroker.start()
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
-        let executor = ThreadExecutor(name: "state")
-        let state = try Self.open(files, executor)
+        let machine = try await Machine()
         let seen = Controllers.Seen()
-        let configuration = Self.configuration([InterBrokerTarget(id: 1, address: "c1:9190")])
-        let link = ControllerLink(
-            configuration,
-            state: state,
-            logger: broker.log.logger
-        ) { Controllers(caller: $0, limit: $1, seen: seen) }
+        let link = machine.link(seen)
         await #expect(throws: InterBrokerError.self) {
             try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 3)
         }
         #expect(seen.types.withLock { $0 } == [], "nothing is sent that must be refused")
-        let work = Task { await link.run(for: broker.reference) }
+        let work = Task { await link.run(for: machine.broker.reference) }
         _ = try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 10_000)
         let types = seen.types.withLock { $0 }
         let registered = try #require(types.firstIndex(of: .registerBroker))
@@ -441,7 +399,6 @@ import Testing
         await work.value
         await link.leave(within: .seconds(60))
         #expect(seen.goodbyes.load(ordering: .relaxed) == 1)
-        try await broker.stop()
-        executor.stop()
+        try await machine.stop()
     }
 }
