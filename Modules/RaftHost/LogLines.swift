@@ -60,6 +60,16 @@ enum LogLines {
         )
     }
 
+    static func leavesSlowDisk(_ replica: Replica, for successor: NodeID, _ logger: Logger) {
+        logger.warning(
+            """
+            Handing Raft group \(replica.id) over to \(name(successor, of: replica)): the disk \
+            here is seconds behind those of the other replicas
+            """,
+            metadata: metadata(replica)
+        )
+    }
+
     static func quorumLost(_ replica: Replica, _ logger: Logger) {
         logger.warning(
             """

@@ -21,6 +21,18 @@ extension ConfState {
         return missed.sorted()
     }
 
+    /// The same where voters that take part may be far behind: they are missed, too.
+    ///
+    /// A quorum that needs such a voter is not lost, so those who are away count as before.
+    public func votersMissed(
+        whenStopping node: NodeID,
+        isLive: (NodeID) -> Bool,
+        isFarBehind: (NodeID) -> Bool
+    ) -> [NodeID] {
+        let missed = votersMissed(whenStopping: node) { isLive($0) && !isFarBehind($0) }
+        return missed.isEmpty ? votersMissed(whenStopping: node, isLive: isLive) : missed
+    }
+
     /// Whether `node` had better not stop before the members have changed.
     ///
     /// A joint configuration needs a majority of the old members, too. Where `node` belongs to it,

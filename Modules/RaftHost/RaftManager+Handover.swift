@@ -57,10 +57,8 @@ extension RaftManager {
         // Who lacks entries that are still in memory gets them before it takes over. It would be
         // unfair to ask for more: of two followers, one is always a little slower.
         let followers = replica.voters.filter { node in
-            guard node != replica.nodeID, couldLead(node, replica, from: 0),
-                let match = replica.progress(of: node)?.match
-            else { return false }
-            return match >= replica.log.lastIndex || replica.log.isInMemory(match + 1)
+            node != replica.nodeID && couldLead(node, replica, from: 0)
+                && !replica.isFarBehind(node)
         }
         // Each shard counts only its own groups. Among equals they begin with different daemons, or
         // all of them would choose the same one.
@@ -127,5 +125,35 @@ extension RaftManager {
         guard couldLead(handover.successor, replica, from: handover.mark) else { return }
         handovers[group] = nil
         transferLeadership(of: group, to: handover.successor)
+    }
+}
+
+// A leader answers only for what its own disk has. If that disk hangs, heartbeats go on, so nobody
+// would elect another one.
+extension RaftManager {
+    /// So many ticks a leader's disk may lag behind a majority of the others: 3 s.
+    private static let slowDiskTicks: UInt64 = 30
+
+    /// Hands over if the others have long had an entry that the disk here has not; done at every
+    /// tick.
+    ///
+    /// Where all disks are slow, nothing is committed without this one, and nothing moves.
+    func leaveSlowDisk(_ replica: Replica) {
+        guard replica.commit > replica.durable, replica.leadership.isLeader else {
+            replica.unstored = nil
+            return
+        }
+        guard let unstored = replica.unstored, unstored.index > replica.durable else {
+            replica.unstored = (replica.commit, ticks)
+            return
+        }
+        guard ticks >= unstored.since + Self.slowDiskTicks else { return }
+        let able = replica.voters.filter { couldLead($0, replica, from: replica.commit) }
+        guard !able.isEmpty else { return }
+        // Groups choose different replicas, so that leaders spread.
+        let successor = able[Int(replica.id.rawValue % UInt64(able.count))]
+        LogLines.leavesSlowDisk(replica, for: successor, logger)
+        replica.unstored = nil
+        transferLeadership(of: replica.id, to: successor)
     }
 }

@@ -27,6 +27,7 @@ extension RaftManager {
             tickBase(of: replica)
             replica.ageSnapshots()
             replica.leaveJoint()
+            leaveSlowDisk(replica)
             if !replica.copying.isEmpty { replica.answerCopied() }
             if replica.retriesReads {
                 replica.retriesReads = false

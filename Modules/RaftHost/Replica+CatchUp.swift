@@ -1,4 +1,4 @@
-import Model
+public import Model
 import Raft
 import RaftLog
 
@@ -47,6 +47,12 @@ extension Replica {
             return .live
         default: return .live
         }
+    }
+
+    /// Whether another member lacks entries that have left the memory; false unless this one leads.
+    public func isFarBehind(_ node: NodeID) -> Bool {
+        guard node != nodeID, let match = progress(of: node)?.match else { return false }
+        return match < log.lastIndex && !log.isInMemory(match + 1)
     }
 
     /// Whether a read that begins with this entry is for other replicas: it may be throttled.

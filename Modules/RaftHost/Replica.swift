@@ -59,6 +59,8 @@ public final class Replica {
     var nextBarrier: UInt64 = 1
     /// The highest index whose write has returned from the disk.
     var durable: LogIndex
+    /// An entry that was committed without this leader's disk, and the tick that first saw that.
+    var unstored: (index: LogIndex, since: UInt64)?
     /// The no-op with which this replica began to lead; later ones confirm it.
     var firstIndexOfLeadership: LogIndex = 0
     /// The offset of the next proposal while this replica leads.
@@ -173,6 +175,7 @@ public final class Replica {
         !hasNewEntries && !isSuspect && !isStopped && ticksToCampaign < 0 && !retriesReads
             && copying.isEmpty && sentSnapshots.isEmpty && !isDamaged && !isBaseDamaged
             && baseFetch == nil && configuration.votersOutgoing.isEmpty && rowOfDueState == nil
+            && (core.commit <= durable || !leadership.isLeader)
     }
 
     /// The data directory that holds the log.

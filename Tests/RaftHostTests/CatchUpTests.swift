@@ -241,4 +241,14 @@ import Testing
         // Two leaders may have something for everybody.
         #expect(cluster.laneQuestions <= 3 * reads + 2 * ticks * groups.count)
     }
+
+    @Test func `a replica that answers is far behind until it has the old entries`() throws {
+        let lag = try Lag(batches: 100, bytesPerTick: 2 << 10)
+        let replica = try #require(lag.cluster.replica(lag.leader))
+        try lag.cluster.start(lag.late)
+        #expect(lag.cluster.run { lag.count > 0 })
+        #expect(replica.progress(of: lag.late.node)?.isActive == true)
+        #expect(replica.members.filter(replica.isFarBehind) == [lag.late.node])
+        #expect(lag.cluster.run(ticks: 200) { !replica.isFarBehind(lag.late.node) })
+    }
 }

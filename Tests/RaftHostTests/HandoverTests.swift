@@ -119,4 +119,37 @@ import Testing
         cluster.kill(others[1])
         #expect(cluster.run { !manager.couldLead(second, replica, from: 0) })
     }
+
+    @Test func `a leader whose disk hangs hands over`() throws {
+        let (cluster, leader, others) = try started()
+        var outcomes: [ProposalOutcome] = []
+        leader.isDiskStuck = true
+        cluster.replica(leader)?.propose(batch("a"), .committed) { outcomes.append($0) }
+        #expect(cluster.run(ticks: 40) { cluster.leaders().contains { $0 !== leader } })
+        #expect(outcomes.count == 1, "its producer does not wait for the disk")
+        let successor = try #require(others.first { $0 === cluster.leaders().first })
+        cluster.replica(successor)?.propose(batch("b"), .committed) { outcomes.append($0) }
+        #expect(cluster.run { outcomes.count == 2 })
+        #expect(successor.machines[1001]?.texts == ["a", "b"])
+        leader.isDiskStuck = false
+        #expect(cluster.run { leader.machines[1001]?.texts == ["a", "b"] })
+    }
+
+    @Test func `a leader stays if its disk is only a little slower, or no slower than others`()
+        throws
+    {
+        let (cluster, leader, others) = try started()
+        let replica = try #require(cluster.replica(leader))
+        let term = replica.term
+        func hold(_ hosts: [HostCluster.Host], ticks: Int) {
+            for host in hosts { host.isDiskStuck = true }
+            replica.propose(batch("a"), .committed) { _ in }
+            _ = cluster.run(ticks: ticks) { false }
+            for host in hosts { host.isDiskStuck = false }
+            cluster.settle()
+        }
+        for _ in 0..<3 { hold([leader], ticks: 20) }
+        hold([leader, others[0]], ticks: 60)
+        #expect(replica.leadership.isConfirmed && replica.term == term)
+    }
 }

@@ -21,6 +21,8 @@ final class HostCluster {
         private(set) var second: MemoryFiles?
         let writer = ManualExecutor()
         let reader = ManualExecutor()
+        /// Whether its writes wait.
+        var isDiskStuck = false
         var manager: RaftManager?
         var machines: [RaftGroupID: RecordingStateMachine] = [:]
         var failure: (any Error)?
@@ -256,7 +258,7 @@ final class HostCluster {
             isBusy = false
             loop.run()
             for host in hosts {
-                while host.writer.runOne() { isBusy = true }
+                while !host.isDiskStuck, host.writer.runOne() { isBusy = true }
                 while host.reader.runOne() { isBusy = true }
             }
             let packets = queue

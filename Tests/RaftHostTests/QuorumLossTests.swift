@@ -37,6 +37,18 @@ import Testing
         #expect(missed([1, 2, 3, 4, 5], live: [2]) == [])
     }
 
+    @Test func `one that is far behind is missed, and does not hide one that is away`() {
+        let nodes = (1...3).map { NodeID(owner: $0, incarnation: 1) }
+        for away in [NodeID.none, nodes[1]] {
+            let missed = ConfState(voters: nodes).votersMissed(
+                whenStopping: nodes[0],
+                isLive: { $0 != away },
+                isFarBehind: { $0 == nodes[2] }
+            )
+            #expect(missed == [away == NodeID.none ? nodes[2] : away])
+        }
+    }
+
     @Test func `where nobody is away waiting would not help`() {
         #expect(missed([1, 2], live: [2]) == [])
         #expect(missed([1, 2], live: []) == [])

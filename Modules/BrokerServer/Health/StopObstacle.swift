@@ -12,6 +12,8 @@ struct StopObstacle: Sendable {
     var count = 0
     /// The brokers that are offline, which is why this broker is needed.
     var away: Set<BrokerID> = []
+    /// The same for brokers that are back, and still catch up.
+    var behind: Set<BrokerID> = []
     /// Whether members change.
     var isChanging = false
 
@@ -22,6 +24,7 @@ struct StopObstacle: Sendable {
         names = Array((names + other.names).prefix(Self.namesMax))
         count += other.count
         away.formUnion(other.away)
+        behind.formUnion(other.behind)
         isChanging = isChanging || other.isChanging
     }
 
@@ -29,8 +32,11 @@ struct StopObstacle: Sendable {
     var text: String? {
         guard count > 0 else { return nil }
         let names = count > names.count ? names + ["..."] : names
-        let brokers = away.map(\.rawValue).sorted().map { "\($0)" }.joined(separator: ", ")
-        var reasons = away.isEmpty ? [] : ["broker \(brokers) is away"]
+        var reasons: [String] = []
+        for (brokers, state) in [(away, "is away"), (behind, "catches up")] where !brokers.isEmpty {
+            let list = brokers.map(\.rawValue).sorted().map { "\($0)" }.joined(separator: ", ")
+            reasons.append("broker \(list) \(state)")
+        }
         if isChanging { reasons.append("members change") }
         return """
             without this broker \(count == 1 ? "1 partition" : "\(count) partitions") would \
@@ -45,7 +51,8 @@ extension HealthMonitor {
     ///
     /// A partition is such a reason if it has a quorum now, would lose it without this broker, and
     /// would keep it if its offline replicas were back. The metadata say which replicas are online,
-    /// and so does the leader if it is here. A partition whose members are changing is also a
+    /// and so does the leader if it is here. It also knows who is far behind: nothing could be
+    /// committed until that one had caught up. A partition whose members are changing is also a
     /// reason if the old members have no majority without this broker.
     var stopObstacle: StopObstacle {
         shard.eventLoop.preconditionInEventLoop()
@@ -54,12 +61,17 @@ extension HealthMonitor {
             guard let replica = partition.replica, !replica.isSuspect else { continue }
             let isLive = { (node: NodeID) in self.isLive(node, in: partition, replica) }
             let members = replica.configuration
-            let missed = members.votersMissed(whenStopping: replica.nodeID, isLive: isLive)
+            let missed = members.votersMissed(
+                whenStopping: replica.nodeID,
+                isLive: isLive,
+                isFarBehind: replica.isFarBehind
+            )
             let changes = members.isNeededToLeaveJoint(replica.nodeID, isLive: isLive)
             guard !missed.isEmpty || changes else { continue }
             obstacle.isChanging = obstacle.isChanging || changes
             obstacle.count += 1
-            obstacle.away.formUnion(missed.map(\.broker))
+            obstacle.away.formUnion(missed.filter { !isLive($0) }.map(\.broker))
+            obstacle.behind.formUnion(missed.filter(isLive).map(\.broker))
             if obstacle.names.count < StopObstacle.namesMax {
                 obstacle.names.append("\(partition.topic)-\(partition.id)")
             }
@@ -76,7 +88,7 @@ extension HealthMonitor {
 
     private func isLive(_ node: NodeID, in partition: Partition, _ replica: Replica) -> Bool {
         // Both sources can be late: a leader counts a silent replica as active for a while, and the
-        // metadata show a broker as online before its replica has caught up.
+        // metadata show a broker as online before its replica answers.
         if let progress = replica.progress(of: node), !progress.isActive { return false }
         let info = metadata.partition(of: partition.identity.group)
         let known = info?.replicas.first { $0.node == node }
