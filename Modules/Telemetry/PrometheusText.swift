@@ -69,6 +69,10 @@ struct PrometheusText {
             case "\\": escaped += "\\\\"
             case "\"": escaped += "\\\""
             case "\n": escaped += "\\n"
+            case "\0"..."\u{1F}", "\u{7F}"..."\u{9F}":
+                // Clients choose names, and people read this in terminals. The format has no escape
+                // for these, so the value itself spells them out.
+                escaped += "\\\\u{\(String(character.value, radix: 16))}"
             default: escaped.unicodeScalars.append(character)
             }
         }

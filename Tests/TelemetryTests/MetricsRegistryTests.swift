@@ -97,6 +97,11 @@ import Testing
         #expect(registry.prometheusText().contains(line))
     }
 
+    @Test func `control characters of a label are spelled out`() {
+        registry.counter(.peerRefusals, ["reason": "\u{1B}[2J\r\u{9B}é"]).add()
+        #expect(registry.prometheusText().contains(#"{reason="\\u{1b}[2J\\u{d}\\u{9b}é"} 1"#))
+    }
+
     @Test func `a full family drops further series and says so`() {
         for number in 0..<(MetricsRegistry.seriesMax + 5) {
             registry.counter(.peerRefusals, ["reason": "\(number)"]).add()
