@@ -284,8 +284,8 @@ offsets_retention_minutes: 10080
 
 # What the members and offsets of all groups in one partition of __consumer_offsets may hold; one group
 # gets half of it at most. An offset counts 128 bytes, and more with a long note. When it is full, new
-# members and offsets are refused, and those that are there go on. The broker may need two or three times
-# as much memory, for each of these partitions that it has.
+# groups are refused, and those that are there go on with a reserve of the same size. The broker may need
+# two or three times as much memory as they hold, for each of these partitions that it has.
 # unit: bytes, KiB, MiB, GiB | default: 32MiB | 1MiB to 64GiB
 offsets_partition_memory_bytes: 32MiB
 

@@ -292,6 +292,9 @@ extension Broker {
     /// The state of this broker at the last look, which is taken once a second.
     public var health: ClusterHealth { monitor.health }
 
+    /// What hurt clients at the last look.
+    var troubles: [Trouble] { monitor.troubles }
+
     /// Judges the state of this broker anew; of other shards' partitions by what they said last.
     @discardableResult
     public func lookAtPartitions() -> ClusterHealth {

@@ -20,6 +20,7 @@ public final class BrokerMetrics: Sendable {
     let partitions: GaugeMetric
     let underReplicated: GaugeMetric
     let withoutLeader: GaugeMetric
+    let troubles: [(kind: Trouble.Kind, gauge: GaugeMetric)]
     let reassigning: GaugeMetric
     let metadataVersion: GaugeMetric
     let shards: GaugeMetric
@@ -72,6 +73,9 @@ public final class BrokerMetrics: Sendable {
         partitions = registry.gauge(.partitions)
         underReplicated = registry.gauge(.partitionsUnderReplicated)
         withoutLeader = registry.gauge(.partitionsWithoutLeader)
+        troubles = Trouble.Kind.allCases.map {
+            ($0, registry.gauge(.troubles, ["kind": $0.rawValue]))
+        }
         reassigning = registry.gauge(.partitionsReassigning)
         metadataVersion = registry.gauge(.metadataVersion)
         shards = registry.gauge(.shards)

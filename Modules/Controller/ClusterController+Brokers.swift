@@ -197,6 +197,7 @@ extension ClusterController {
                 || request.hasListeners(of: broker)
         else { throw Self.notRegistered }
         leaderState?.tracker.heard(id, at: clock.now)
+        noteClock(request.unixMilliseconds, of: id)
         leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         called(id, giving: request.givenKey)
         leaderState?.pushes.holds(request.metadataVersion, id)
@@ -219,7 +220,8 @@ extension ClusterController {
             wantGroups: wantsGroups,
             metadataVersion: store.version,
             showsKey: true,
-            unixMilliseconds: clock.unixMilliseconds
+            unixMilliseconds: clock.unixMilliseconds,
+            brokersMilliseconds: brokersMilliseconds
         )
     }
 

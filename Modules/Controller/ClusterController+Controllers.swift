@@ -147,11 +147,12 @@ extension ClusterController {
     func ask(
         _ id: ControllerID,
         at address: String,
-        _ leaderState: LeaderState
+        _ leaderState: LeaderState,
+        _ request: ControllerDiscoverRequest = ControllerDiscoverRequest()
     ) async -> ControllerDiscoverResponse? {
         let target = InterBrokerTarget(id: id.rawValue, address: address)
         return try? await communicator(leaderState, limit: Self.questionMax).send(
-            ControllerDiscoverRequest(),
+            request,
             to: target
         )
     }
@@ -258,7 +259,8 @@ extension ClusterController {
                     isActive: view.isActive(replica.node),
                     match: view.peer(replica.node)?.match ?? 0
                 )
-            }
+            },
+            troubles: machineTroubles
         )
     }
 }

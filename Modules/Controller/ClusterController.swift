@@ -90,6 +90,7 @@ public actor ClusterController {
         var hasLoggedNoRoom = false
         var quorum = QuorumWatch()
         var features = FeatureWatch()
+        var machines = MachineWatch()
         var brokerStops: StopQueue
         var controllerStops: StopQueue
 
@@ -355,6 +356,7 @@ public actor ClusterController {
         if leaderState.orders.hasRetryDue(at: now) { self.leaderState?.needsPlan = true }
         watchControllers()
         watchFeatures()
+        watchMachines()
         reconcile()
         push()
         checkWaiters()

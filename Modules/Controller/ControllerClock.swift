@@ -4,7 +4,7 @@ import FoundationEssentials
 public protocol ControllerClock: Sendable {
     /// A time that never goes back; only differences have a meaning.
     var now: Duration { get }
-    /// Milliseconds since 1970; written into records, and never compared.
+    /// Milliseconds since 1970; written into records, and compared only with other clocks.
     var unixMilliseconds: Int64 { get }
     /// Returns after this time; throws if the task is cancelled.
     func sleep(for time: Duration) async throws

@@ -51,6 +51,7 @@ public final class MetadataStore: Sendable {
         var clusterID: ClusterID?
         var node: NodeID?
         var members = ConfState()
+        var disk = ClusterHealth.Disk.roomy
         var configured: [InterBrokerTarget] = []
         /// The oldest version first.
         var pages: [(version: MetadataVersion, texts: [String])] = []
@@ -101,6 +102,12 @@ public final class MetadataStore: Sendable {
 
     /// Sets the replica when it runs.
     public func setNode(_ node: NodeID) { state.withLock { $0.node = node } }
+
+    /// The room on the disk that holds the metadata, as of the last look.
+    public var disk: ClusterHealth.Disk { state.withLock { $0.disk } }
+
+    /// Sets the room on the disk.
+    public func setDisk(_ disk: ClusterHealth.Disk) { state.withLock { $0.disk = disk } }
 
     /// The members of the metadata group, as far as this controller has applied changes.
     public var members: ConfState { state.withLock { $0.members } }

@@ -16,10 +16,9 @@ final class ControllerStatus: Sendable {
         var isServing = false
         var isWaiting = false
         var isRemoved = false
-        /// What one version of the metadata says of the cluster, and the last look at the disk.
+        /// What one version of the metadata says of the cluster.
         var version: MetadataVersion = 0
         var health = ClusterHealth()
-        var disk = ClusterHealth.Disk.roomy
     }
 
     init(_ id: ControllerID, _ store: MetadataStore) {
@@ -53,7 +52,7 @@ final class ControllerStatus: Sendable {
             case .low: .nearlyFull
             case .full: .full
             }
-        state.withLock { $0.disk = disk }
+        store.setDisk(disk)
         metrics.show(health)
     }
 
@@ -66,10 +65,10 @@ final class ControllerStatus: Sendable {
                 state.version = metadata.version
                 state.health = metadata.health
             }
-            state.health.disk = state.disk
             state.health.isMember = !state.isWaiting && !state.isRemoved
             return state.health
         }
+        health.disk = store.disk
         health.keepsRecords = false
         health.controllers = store.leadership.leader == nil ? .leaderless : .led
         return health

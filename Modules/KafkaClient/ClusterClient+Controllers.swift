@@ -124,5 +124,6 @@ extension QuorumDescription {
             )
         }
         controllers = voters.sorted { $0.id < $1.id } + learners.sorted { $0.id < $1.id }
+        troubles = response.troubles.map { DaemonTrouble(what: $0.what, advice: $0.advice) }
     }
 }

@@ -149,6 +149,10 @@ extension ClusterClient {
                 count: Int(UInt32(clamping: $0.letterCount))
             )
         }
+        condition.troubles = response.troubles.map {
+            DaemonTrouble(what: $0.what, advice: $0.advice)
+        }
+        condition.lacksControllers = response.lacksControllers
         condition.isPartial = response.isPartial
         condition.brokersWithoutListener = response.brokersWithoutListener
         return condition

@@ -29,6 +29,10 @@ public struct BrokerCondition: Equatable, Sendable {
     public var hangingTransactions: [HangingTransaction] = []
     /// The dead letters that have no topic to go to, in partitions that it leads.
     public var waitingDeadLetters: [WaitingDeadLetters] = []
+    /// What else hurts its clients.
+    public var troubles: [DaemonTrouble] = []
+    /// Whether it has no controller leader that answers it.
+    public var lacksControllers = false
     /// Whether it hides how it is, or some topics, because the client has no right to see them.
     public var isPartial = false
     /// The brokers that are online, and that it leaves out since they lack the client's listener.
@@ -43,6 +47,14 @@ public struct BrokerCondition: Equatable, Sendable {
 
     /// Whether it refuses clients' records for all partitions that it leads.
     public var isFull: Bool { diskState >= 2 && crowdedDirectories.isEmpty }
+}
+
+/// Something that is wrong, in the words of the daemon that has found it.
+public struct DaemonTrouble: Equatable, Sendable {
+    /// What is wrong, as a part of a sentence.
+    public var what: String
+    /// What to do about it.
+    public var advice: String
 }
 
 /// Dead letters of one topic that have no topic to go to.
@@ -219,6 +231,8 @@ public struct QuorumDescription: Equatable, Sendable {
     public var committed: Int64
     /// Every controller, voters first, each part in order of numbers.
     public var controllers: [ControllerDescription]
+    /// What the leader finds wrong with controllers' disks and daemons' clocks.
+    public var troubles: [DaemonTrouble] = []
 }
 
 /// One controller.

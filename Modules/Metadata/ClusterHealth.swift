@@ -73,6 +73,8 @@ public struct ClusterHealth: Equatable, Sendable {
     public var crowdedDirectories: [String] = []
     /// The paths of the data directories that the daemon goes on without.
     public var missingDirectories: [String] = []
+    /// What else is wrong, such as a limit that is reached; each is a part of a sentence.
+    public var troubles: [String] = []
     /// Whether the disk holds records; a controller's disk holds only the metadata.
     public var keepsRecords = true
     /// How many partitions were examined.
@@ -170,6 +172,7 @@ extension ClusterHealth {
                     + "min.insync.replicas is above the number of copies"
             )
         }
+        remarks += troubles
         if brokersInNeed > 0 {
             let count = brokersInNeed == 1 ? "1 broker needs" : "\(brokersInNeed) brokers need"
             remarks.append("\(count) attention")

@@ -38,6 +38,12 @@ extension MetricName {
         .gauge,
         "Open file descriptors of the process."
     )
+    /// The machine's clock.
+    public static let clock = MetricName(
+        "martlet_clock_timestamp_seconds",
+        .gauge,
+        "Unix time as the clock of this machine shows it."
+    )
     /// Start time.
     public static let processStartTime = MetricName(
         "process_start_time_seconds",

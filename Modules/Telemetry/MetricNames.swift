@@ -354,6 +354,18 @@ extension MetricName {
         .gauge,
         "Partitions whose replicas are being moved or filled again; on brokers, those led here."
     )
+    /// What hurts clients although partitions have leaders and copies.
+    ///
+    /// Label: kind.
+    public static let troubles = MetricName(
+        "martlet_troubles",
+        .gauge,
+        """
+        1 while a broker needs attention, by kind: groups, transactional_ids, share_groups, \
+        delayed_messages and connections lack room; compaction fails; damaged_data; \
+        missing_directory.
+        """
+    )
     /// Consumer groups coordinated here.
     public static let consumerGroups = MetricName(
         "martlet_consumer_groups",
@@ -399,12 +411,12 @@ extension MetricName {
         producedBytes, producedRecords, fetchedBytes, fetchesWaiting, produceDuplicates, partitions,
         logBytes, partitionEndOffset, groupCommittedOffset, partitionTransactionHanging,
         partitionsUnderReplicated, partitionsWithoutLeader, partitionsReassigning, consumerGroups,
-        groupRebalances, shareRecords,
+        troubles, groupRebalances, shareRecords,
         offsetCommits, transactions, logins,
         metadataVersion, controllerLeader, brokers, topics, reconcilerPending, metadataPushes,
         httpRequests,
         delayedMessages, delayedMessagesEnded, delayLateness, halfMessages, halfChecks,
         buildInfo, logEntriesDropped, auditLinesLost, seriesDropped, processResidentMemory,
-        processCPU, processOpenFiles, processStartTime,
+        processCPU, processOpenFiles, processStartTime, clock,
     ]
 }

@@ -2,15 +2,20 @@ import Glibc
 
 /// Memory, CPU time and open files of this process, read when the text is made.
 public enum ProcessMetrics {
-    /// Shows the four process families in a registry.
+    /// Shows the families of the process, and its clock, in a registry.
     public static func register(in registry: MetricsRegistry) {
-        var now = timespec()
-        clock_gettime(CLOCK_REALTIME, &now)
-        let start = Double(now.tv_sec) + Double(now.tv_nsec) * 1e-9
+        let start = unixSeconds()
+        registry.observe(.clock) { unixSeconds() }
         registry.observe(.processStartTime) { start }
         registry.observe(.processCPU) { cpuSeconds() }
         registry.observe(.processResidentMemory) { residentBytes() }
         registry.observe(.processOpenFiles) { openFiles() }
+    }
+
+    private static func unixSeconds() -> Double {
+        var now = timespec()
+        clock_gettime(CLOCK_REALTIME, &now)
+        return Double(now.tv_sec) + Double(now.tv_nsec) * 1e-9
     }
 
     static func cpuSeconds() -> Double {

@@ -1,10 +1,12 @@
 import InterBrokerProtocol
 import KafkaProtocol
+import LogCapture
 import Metadata
 import Model
 import NIOCore
 import Raft
 import RaftHost
+import Telemetry
 import Testing
 
 @testable import BrokerServer
@@ -230,6 +232,43 @@ import Testing
         }
         #expect(!health.isServing && health.remarks == ["belongs to no cluster yet"])
         try await broker.stop()
+    }
+
+    @Test func `no room for groups shows in status, metric, journal and to tools`() async throws {
+        let broker = try await TestBroker.start { $0.consumerGroups.groupsMax = 0 }
+        try await broker.reference.run { $0.played.place("__consumer_offsets", on: [1]) }
+        let what = "__consumer_offsets-0 has no room for more or larger groups"
+        try await eventually {
+            try await broker.reference.run { broker in
+                broker.shard.lookForTroubles()
+                let health = broker.lookAtPartitions()
+                return health.isServing && health.remarks == [what]
+                    && broker.metrics.registry.value(.troubles, ["kind": "groups"]) == 1
+            }
+        }
+        try await broker.reference.run { broker in
+            broker.played.standing = .unreachable
+            broker.lookAtPartitions()
+        }
+        let answer = try await broker.client().call(
+            .describeCluster,
+            0,
+            DescribeClusterRequest(),
+            DescribeClusterResponse.self
+        )
+        #expect(answer.troubles.map(\.what) == [what] && answer.lacksControllers)
+        #expect(broker.log.texts.count { $0.contains(what) } == 1)
+        try await broker.stop()
+    }
+
+    @Test func `a trouble counts for a minute after it was last seen`() {
+        let (troubles, start) = (Troubles(), NIODeadline.uptimeNanoseconds(1))
+        troubles.note(.delayedMessages, at: start)
+        troubles.note(.groups(1), at: start)
+        #expect(troubles.current(at: start) == [.groups(1), .delayedMessages])
+        troubles.note(.groups(2), at: start + .seconds(30))
+        #expect(troubles.current(at: start + .seconds(60)) == [.groups(2)])
+        #expect(troubles.current(at: start + .seconds(90)).isEmpty)
     }
 }
 

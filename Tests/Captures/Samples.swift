@@ -86,7 +86,8 @@ package enum Samples {
             givenKey: key,
             logReached: 9,
             moreDirectories: [further],
-            listeners: [ListenerAddress(name: "secure", host: "h", port: 9093)]
+            listeners: [ListenerAddress(name: "secure", host: "h", port: 9093)],
+            unixMilliseconds: 1_700_000_000_000
         ),
         ReportLeadersRequest(
             session: SessionID(id),

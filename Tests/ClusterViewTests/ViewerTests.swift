@@ -280,6 +280,37 @@ import Testing
         private let count = Atomic(0)
         func next() -> Int { count.add(1, ordering: .relaxed).newValue }
     }
+
+    @Test func `what daemons say of their troubles makes a cluster degraded`() {
+        func report(_ condition: BrokerCondition, _ troubles: [DaemonTrouble]?) -> ClusterReport {
+            var broker = BrokerDescription(id: 1, address: Address(host: "h", port: 1))
+            broker.condition = condition
+            let quorum = troubles.map {
+                QuorumDescription(leader: 1, epoch: 1, committed: 1, controllers: [], troubles: $0)
+            }
+            return ClusterReport(
+                cluster: ClusterDescription(controllerID: 1, brokers: [broker], topics: []),
+                moves: [],
+                controllers: quorum.map { .success($0) } ?? .failure(.closed),
+                copiesMin: [:],
+                leavingBrokers: [],
+                addresses: [:]
+            )
+        }
+        let trouble = DaemonTrouble(what: "it is full", advice: "Empty it.")
+        var (full, cutOff) = (BrokerCondition(), BrokerCondition())
+        (full.troubles, cutOff.lacksControllers) = ([trouble], true)
+        #expect(report(BrokerCondition(), []).verdict.hasPrefix("healthy"))
+        for (one, what) in [
+            (report(BrokerCondition(), [trouble]), "It is full."),
+            (report(full, []), "Broker 1: it is full."),
+            (report(cutOff, []), "Broker 1: it hears no controller leader"),
+            (report(cutOff, nil), "No controller leads"),
+        ] {
+            #expect(one.verdict.hasPrefix("degraded"))
+            #expect(Finding.all(one).map { $0.what.hasPrefix(what) } == [true])
+        }
+    }
 }
 
 extension ClusterReport {

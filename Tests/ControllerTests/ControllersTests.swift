@@ -256,6 +256,48 @@ import Testing
         #expect(store.places.map(\.node) == [node(1), node(4)])
         #expect(store.places.last?.directoryID == directory(40))
     }
+
+    @Test func `full disks and wrong clocks of controllers are told`() async throws {
+        let world = try await founded([1, 2, 3])
+        func troubles() async throws -> [String] {
+            try await world.controller.describeControllers().troubles?.map(\.what) ?? []
+        }
+        #expect(try await troubles().isEmpty)
+        world.log.store.setDisk(.nearlyFull)
+        let condition = ControllerCondition(diskState: 2, unixMilliseconds: .min)
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: condition))
+        try await world.settle { try await troubles().count == 3 }
+        let found = try await troubles()
+        #expect(found[0] == "the disk of controller 1 is nearly full")
+        #expect(found[1] == "the disk of controller 2 is full")
+        #expect(found[2].hasPrefix("the clock of controller 2") && found[2].contains("behind"))
+        world.brokers.answer(at: "c2:9190", nil)
+        try await world.settle { try await troubles().count == 1 }
+    }
+
+    @Test func `the time of most brokers counts, and a machine that differs is named`() async throws
+    {
+        let world = try await founded([1])
+        for id: Int32 in 1...3 { try await world.register(id, level: FeatureLevel.newest) }
+        // Broker 1 shares its machine with the controller.
+        let wrong = world.clock.unixMilliseconds
+        let right = wrong - 864_000_000
+        var told: [Int64?] = []
+        for (id, time) in [(1, wrong), (2, right), (3, right), (1, wrong)] as [(BrokerID, Int64)] {
+            let beat = BrokerHeartbeatRequest(
+                session: session(1),
+                metadataVersion: 0,
+                digest: "",
+                featureLevel: FeatureLevel.newest,
+                unixMilliseconds: time
+            )
+            told.append(try await world.controller.heartbeat(beat, of: id).brokersMilliseconds)
+        }
+        #expect(told == [-1, right, right, right])
+        let troubles = try await world.controller.describeControllers().troubles?.map(\.what)
+        let daemons = ["controller 1", "broker 1"]
+        #expect(troubles == daemons.map { "the clock of \($0) is 864000 s ahead of the others" })
+    }
 }
 
 extension World {

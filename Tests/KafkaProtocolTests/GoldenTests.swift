@@ -199,6 +199,8 @@ private struct GoldenCheck {
         "DescribeClusterResponse.isPartial", "DescribeClusterRequest.includeCertificates",
         "DescribeClusterResponse.brokersWithoutListener", "DescribeClusterResponse.daemons",
         "DescribeChangesResponse.dropped", "ElectLeadersRequest.firstOffset",
+        "DescribeClusterResponse.troubles", "DescribeClusterResponse.lacksControllers",
+        "DescribeQuorumResponse.troubles",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
     ]
 

@@ -49,7 +49,9 @@ struct AlertRule {
             name: "NoControllerLeads",
             severity: .critical,
             patience: "1m",
-            expression: "sum(\(MetricName.controllerLeader.text)) == 0",
+            // When no controller runs at all, there is no sum to be 0.
+            expression: "count(last_over_time(\(MetricName.controllerLeader.text)[1d])) "
+                + "unless sum(\(MetricName.controllerLeader.text)) > 0",
             summary: "No controller leads: topics and brokers cannot change",
             advice: "Start a majority of the controllers; journalctl -u controllerd says more."
         ),
@@ -117,6 +119,22 @@ struct AlertRule {
                 + "unless on (instance) \(MetricName.buildInfo.text)",
             summary: "{{ $labels.daemon }} at {{ $labels.instance }} does not answer",
             advice: "systemctl status {{ $labels.daemon }} there says why."
+        ),
+        AlertRule(
+            name: "BrokerNeedsAttention",
+            severity: .warning,
+            patience: "5m",
+            expression: "\(MetricName.troubles.text) > 0",
+            summary: "{{ $labels.instance }} has trouble of the kind {{ $labels.kind }}",
+            advice: "martlet cluster doctor says what it is, and what to do."
+        ),
+        AlertRule(
+            name: "ClockWrong",
+            severity: .warning,
+            patience: "5m",
+            expression: "abs(\(MetricName.clock.text) - timestamp(\(MetricName.clock.text))) > 60",
+            summary: "The clock of {{ $labels.instance }} is {{ $value }} s off that of Prometheus",
+            advice: "Compare the machines with timedatectl, and set the wrong one right."
         ),
         AlertRule(
             name: "DiskFull",

@@ -162,7 +162,7 @@ private enum Subject: String, CaseIterable {
             .cluster,
             [
                 "partitions", "metadata", "controller", "brokers", "topics", "reconciler",
-                "inter_broker", "peer",
+                "inter_broker", "peer", "troubles",
             ]
         ),
     ]

@@ -118,7 +118,8 @@ extension ControllerLink {
                 givenKey: key,
                 logReached: logReached,
                 moreDirectories: moreDirectories,
-                listeners: listeners
+                listeners: listeners,
+                unixMilliseconds: broker.unixMilliseconds
             )
             return (request, broker.metadata.controllers)
         }
@@ -133,7 +134,7 @@ extension ControllerLink {
             try await broker.run { broker in
                 // An older leader tells no time.
                 let time = answer.unixMilliseconds ?? broker.shard.unixMilliseconds
-                broker.shard.compareClock(with: time)
+                broker.shard.compareClock(with: time, ofBrokers: answer.brokersMilliseconds)
                 if request.metadataVersion < answer.metadataVersion {
                     broker.pullMetadata()
                 } else {

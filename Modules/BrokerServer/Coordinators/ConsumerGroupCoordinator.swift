@@ -159,6 +159,15 @@ final class ConsumerGroupCoordinator {
         group.isEmpty ? .failure(.invalidGroupID) : partition(of: group)
     }
 
+    /// The first partition that is coordinated here and is full, or has refused a group of late.
+    func partitionWithoutRoom(since time: TimeAmount) -> PartitionID? {
+        let now = surroundings.clock().uptime
+        return sortedPartitions.first { part in
+            guard case .active = part.phase else { return false }
+            return part.room.lastRefusal.map { now - $0 <= time } == true || part.isFull
+        }?.partition
+    }
+
     var sortedPartitions: [OffsetsPartition] {
         partitions.values.sorted { $0.partition < $1.partition }
     }
@@ -233,12 +242,16 @@ extension BrokerLogLines {
     }
 
     static func noRoom(forGroup group: String, in partition: OffsetsPartition, _ logger: Logger) {
+        func name(_ id: String) -> String { String(id.unicodeScalars.prefix(255)).debugDescription }
         let topic = TopicName.consumerOffsets.text
+        let largest = partition.largestGroups(5).map { "\(name($0.id)) (\($0.bytes) bytes)" }
         logger.warning(
             """
             The groups of \(topic)-\(partition.partition) hold too much: new members or offsets of \
-            group \(String(group.unicodeScalars.prefix(255))) are refused. Delete groups that \
-            nobody needs, or raise offsets_partition_memory_bytes
+            group \(name(group)) are refused. There are \(partition.store.groups.count) groups, \
+            of \(partition.settings.groupsMax) at most; the largest: \
+            \(largest.joined(separator: ", ")). Delete groups that nobody needs, or raise \
+            offsets_partition_memory_bytes
             """,
             metadata: ["MARTLET_TOPIC": "\(topic)", "MARTLET_PARTITION": "\(partition.partition)"]
         )

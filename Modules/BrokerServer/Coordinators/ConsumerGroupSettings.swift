@@ -25,6 +25,8 @@ public struct ConsumerGroupSettings: Sendable {
     public var groupsMax = 10_000
     /// Bytes of the members and offsets of all groups of one partition of `__consumer_offsets`;
     /// 32 MiB.
+    ///
+    /// Groups that are stored have a reserve of as much again.
     public var partitionBytesMax = 32 << 20
     /// Offsets of one group; 100,000.
     public var groupOffsetsMax = 100_000

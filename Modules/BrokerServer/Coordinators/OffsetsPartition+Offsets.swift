@@ -79,7 +79,7 @@ extension OffsetsPartition {
         let growths = zip(offsets, checks).map { one, error in
             error == nil ? growth(of: id, by: one, of: transaction?.producerID) : 0
         }
-        if !takeRoom(growths.reduce(0, +), for: id) {
+        if !takeRoom(growths.reduce(0, +), of: .offsets, for: id) {
             checks = zip(checks, growths).map { $1 > 0 ? .invalidCommitOffsetSize : $0 }
         }
         let accepted = zip(offsets, checks).filter { $0.1 == nil }.map { $0.0 }

@@ -5,6 +5,11 @@ import NIOCore
 /// Groups change in many places, so their bytes are not followed one by one. They are counted anew
 /// from time to time, and what was allowed since then is added.
 struct GroupRoom {
+    /// What a group wants room for.
+    enum Part { case members, offsets }
+
+    /// When a group was last refused something for lack of room.
+    fileprivate(set) var lastRefusal: NIODeadline?
     fileprivate var counted = 0
     fileprivate var allowedSince = 0
     fileprivate var nextCount = NIODeadline.distantPast
@@ -32,55 +37,127 @@ extension OffsetsPartition {
     ///
     /// A group grows only while it has less than what is still free. So one group can take half of
     /// the room, the next one half of the rest, and so on. What does not grow is always allowed.
-    func takeRoom(_ growth: Int, for id: String) -> Bool {
+    /// Groups that are stored have a reserve beyond that.
+    func takeRoom(_ growth: Int, of part: GroupRoom.Part, for id: String) -> Bool {
         guard growth > 0 else { return true }
-        let (now, limit) = (clock().uptime, settings.partitionBytesMax)
-        if now >= room.nextCount || room.allowedSince > limit / 32 {
-            var names = Set(store.groups.keys)
-            names.formUnion(groups.keys)
-            names.formUnion(modern.keys)
-            room.counted = names.reduce(0) { $0 + bytes(of: $1) }
-            (room.allowedSince, room.nextCount) = (0, now + .seconds(1))
-        }
+        let limit = settings.partitionBytesMax
         let isNew = store.groups[id] == nil && groups[id] == nil && modern[id] == nil
         let growth = growth + (isNew ? id.utf8.count : 0)
-        let free = limit - (room.counted + room.allowedSince + growth)
+        let free = limit - usedBytes() - growth
         // While half of the room is free, no group can have too much, and none has to be counted.
-        guard free >= limit / 2 || (isNew ? 0 : bytes(of: id)) + growth <= free else {
-            if now >= room.nextWarning {
-                room.nextWarning = now + .minutes(10)
-                lackedRoom(self, id)
-            }
+        guard
+            free >= limit / 2 || (isNew ? 0 : size(of: id).all) + growth <= free
+                || reserveHolds(growth, of: part, for: id, free: free)
+        else {
+            noteRefusal(of: id)
             return false
         }
         room.allowedSince += growth
         return true
     }
 
-    /// Roughly what a group occupies in memory.
-    private func bytes(of id: String) -> Int {
-        var count = id.utf8.count
-        var stored = 0
-        if let group = store.groups[id] {
-            count += group.offsetBytes
-            for offsets in group.pending.values {
-                for pending in offsets.values { count += pending.offset.byteCount }
-            }
-            for member in group.image?.members ?? [] {
-                stored += member.subscription.count + member.assignment.count
-            }
+    /// Whether a stored group may grow beyond the limit, so that new groups cannot lock it out.
+    ///
+    /// Offsets get a quarter of the limit more. Members get half of it more, and so some room that
+    /// no offsets can take. Another half is divided evenly among the groups for their members:
+    /// nobody can take that from another group. All of it together is twice the limit.
+    /// - Parameter free: what would be left of the limit itself; below 0 if that is passed.
+    private func reserveHolds(_ growth: Int, of part: GroupRoom.Part, for id: String, free: Int)
+        -> Bool
+    {
+        guard store.groups[id] != nil else { return false }
+        let (held, half) = (size(of: id), settings.partitionBytesMax / 2)
+        switch part {
+        case .offsets: return held.all + growth <= min(half, free + half / 2)
+        case .members:
+            return held.members + growth <= max(min(half, free + half), half / store.groups.count)
         }
-        var live = 0
-        if let group = groups[id] {
-            for member in group.members { live += member.byteCount }
-            for member in group.pending { live += member.id.utf8.count + 32 }
+    }
+
+    /// Whether not even a small new group would be taken.
+    var isFull: Bool {
+        max(store.groups.count, groups.count + modern.count) >= settings.groupsMax
+            || settings.partitionBytesMax - usedBytes() < 2 * GroupRoom.smallMemberBytes
+    }
+
+    /// Tells that a group was refused something for lack of room.
+    func noteRefusal(of id: String) {
+        let now = clock().uptime
+        room.lastRefusal = now
+        guard now >= room.nextWarning else { return }
+        room.nextWarning = now + .minutes(10)
+        lackedRoom(self, id)
+    }
+
+    /// The stored groups that hold the most, the largest first.
+    func largestGroups(_ count: Int) -> [(id: String, bytes: Int)] {
+        let all = store.groups.map { id, group in
+            (id: id, bytes: id.utf8.count + group.allOffsetBytes + group.imageBytes)
         }
-        for (memberID, member) in modern[id]?.group.members ?? [:] {
-            live += memberID.utf8.count + member.subscription.byteCount
-            live += member.target.count * GroupRoom.targetBytes
+        return Array(all.sorted { $0.bytes > $1.bytes }.prefix(count))
+    }
+
+    /// Roughly what all groups occupy in memory; counted anew if it is time.
+    private func usedBytes() -> Int {
+        let now = clock().uptime
+        if now >= room.nextCount || room.allowedSince > settings.partitionBytesMax / 32 {
+            (room.counted, room.allowedSince, room.nextCount) = (countBytes(), 0, now + .seconds(1))
         }
+        return room.counted + room.allowedSince
+    }
+
+    /// Adds up each table by itself: names can be long, and a look-up would hash them.
+    private func countBytes() -> Int {
+        var (count, stored, live) = (0, 0, 0)
+        for (id, group) in store.groups {
+            count += id.utf8.count + group.allOffsetBytes
+            stored += group.imageBytes
+        }
+        // A group with members may not be stored yet.
+        for (id, group) in groups where !group.isIdle { live += id.utf8.count + group.liveBytes }
+        for one in modern.values { count += one.group.liveBytes }
         // During a rebalance the record still has the members of the generation before.
         return count + max(stored, live)
+    }
+
+    /// Roughly what a group occupies in memory, and how much of that its members do.
+    private func size(of id: String) -> (all: Int, members: Int) {
+        let stored = store.groups[id]
+        let live = (groups[id]?.liveBytes ?? 0) + (modern[id]?.group.liveBytes ?? 0)
+        let members = max(stored?.imageBytes ?? 0, live)
+        return (id.utf8.count + (stored?.allOffsetBytes ?? 0) + members, members)
+    }
+}
+
+extension StoredGroups.Group {
+    /// What its offsets take, with those of open transactions.
+    fileprivate var allOffsetBytes: Int {
+        pending.values.reduce(offsetBytes) { $1.values.reduce($0) { $0 + $1.offset.byteCount } }
+    }
+
+    /// What the members in the record of a classic group take.
+    fileprivate var imageBytes: Int {
+        (image?.members ?? []).reduce(0) { $0 + $1.subscription.count + $1.assignment.count }
+    }
+}
+
+extension ClassicGroup {
+    /// What its members take, with those that are about to join.
+    fileprivate var liveBytes: Int {
+        let joined = members.reduce(0) { $0 + $1.byteCount }
+        return pending.reduce(joined) { $0 + $1.id.utf8.count + 32 }
+    }
+}
+
+extension ModernGroup {
+    /// What its members take.
+    fileprivate var liveBytes: Int {
+        var count = 0
+        for (id, member) in members {
+            count += id.utf8.count + member.subscription.byteCount
+            count += member.target.count * GroupRoom.targetBytes
+        }
+        return count
     }
 }
 

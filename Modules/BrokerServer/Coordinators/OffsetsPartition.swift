@@ -212,7 +212,7 @@ extension OffsetsPartition {
             makeClassic(live)
         }
         if let error = unavailable(for: id) { return refuse(error) }
-        guard takeRoom(growth(of: id, by: request), for: id) else {
+        guard takeRoom(growth(of: id, by: request), of: .members, for: id) else {
             return refuse(.groupMaxSizeReached)
         }
         if let live = modern[id] {
@@ -224,7 +224,7 @@ extension OffsetsPartition {
         }
         if groups[id] == nil {
             guard request.memberID.isEmpty else { return refuse(.unknownMemberID) }
-            guard hasRoomForGroup(of: .consumer) else {
+            guard hasRoomForGroup(id, of: .consumer) else {
                 return refuse(.groupMaxSizeReached)
             }
         }
@@ -254,7 +254,7 @@ extension OffsetsPartition {
         guard waiting.count < settings.parkedRequestsMax else {
             return completion(SyncAnswer(error: .coordinatorNotAvailable))
         }
-        guard takeRoom(growth(of: id, by: request), for: id) else {
+        guard takeRoom(growth(of: id, by: request), of: .members, for: id) else {
             return completion(SyncAnswer(error: .groupMaxSizeReached))
         }
         let now = clock()
@@ -399,6 +399,7 @@ extension OffsetsPartition {
             return committer.understandsMissingGroup ? .groupIDNotFound : .illegalGeneration
         }
         if store.groups[id] == nil, store.groups.count >= settings.groupsMax {
+            noteRefusal(of: id)
             return .groupMaxSizeReached
         }
         return nil

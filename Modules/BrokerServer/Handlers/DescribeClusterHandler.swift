@@ -91,6 +91,14 @@ enum DescribeClusterHandler {
             return one
         }
         response.waitingDeadLetters = waitingDeadLetters(broker, request.access)
+        response.lacksControllers = (broker.controllers?.standing ?? .led) != .led
+        response.troubles = broker.troubles.filter { trouble in
+            trouble.topic.map { request.access.sees(.topic($0)) } ?? true
+        }.map { trouble in
+            var one = DescribeClusterResponse.Trouble()
+            (one.what, one.advice) = (trouble.what, trouble.advice)
+            return one
+        }
     }
 
     private static func waitingDeadLetters(

@@ -296,7 +296,8 @@ extension Partition {
     var inSyncNodes: [NodeID] {
         guard let replica else { return [] }
         return replica.configuration.inSync(leader: identity.node) { node in
-            replica.progress(of: node)?.isActive == true
+            guard let progress = replica.progress(of: node) else { return false }
+            return progress.isActive && progress.match >= recentCommits.overdue ?? 0
         }
     }
 
@@ -310,7 +311,7 @@ extension ConfState {
     /// While members change jointly, these are the old ones: a new member cannot take over from
     /// them before that has ended, and only then counts as in sync.
     ///
-    /// - Parameter isActive: whether a replica answers the leader.
+    /// - Parameter isActive: whether a replica answers the leader, and does not lag.
     func inSync(leader: NodeID, isActive: (NodeID) -> Bool) -> [NodeID] {
         var nodes = votersOutgoing.isEmpty ? voters : votersOutgoing
         if !nodes.contains(leader) { nodes.append(leader) }

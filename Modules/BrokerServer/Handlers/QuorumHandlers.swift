@@ -240,6 +240,11 @@ extension QuorumHandlers {
             response.nodes.removeAll { $0.nodeId == controller.node.owner }
             if let node = node(controller) { response.nodes.append(node) }
         }
+        response.troubles = (quorum.troubles ?? []).map { trouble in
+            var one = DescribeQuorumResponse.Trouble()
+            (one.what, one.advice) = (trouble.what, trouble.advice)
+            return one
+        }
         var topic = Topic()
         topic.topicName = Self.topic
         topic.partitions = [partition]

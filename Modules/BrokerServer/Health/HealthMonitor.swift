@@ -22,6 +22,8 @@ final class HealthMonitor {
     private var others: [Int: ShardCondition] = [:]
     /// How the whole broker is.
     private(set) var health = ClusterHealth()
+    /// The troubles of the whole broker at the last look.
+    private(set) var troubles: [Trouble] = []
 
     init(
         shard: Shard,
@@ -55,6 +57,28 @@ final class HealthMonitor {
         self.health = health
         metrics.underReplicated.set(health.underReplicated)
         metrics.withoutLeader.set(health.withoutLeader)
+        for (kind, gauge) in metrics.troubles {
+            let isThere =
+                switch kind {
+                case .damagedData: health.damaged > 0
+                case .missingDirectory: !health.missingDirectories.isEmpty
+                default: troubles.contains { $0.kind == kind }
+                }
+            gauge.set(isThere ? 1 : 0)
+        }
+    }
+
+    /// Takes the troubles as they are now; the first shard tells which began and which ended.
+    private func takeTroubles() {
+        let before = troubles
+        troubles = shard.shared.limits.troubles.current()
+        guard shard.others.number == 0 else { return }
+        for one in troubles where !before.contains(where: { $0.kind == one.kind }) {
+            BrokerLogLines.troubleBegan(one, shard.logger)
+        }
+        for one in before where !troubles.contains(where: { $0.kind == one.kind }) {
+            BrokerLogLines.troubleEnded(one, shard.logger)
+        }
     }
 
     /// Judges anew; done once a second.
@@ -77,6 +101,8 @@ final class HealthMonitor {
             }
         if health.disk != .roomy { health.crowdedDirectories = shard.manager.crowdedDirectories }
         health.missingDirectories = shard.options.missingDirectories
+        takeTroubles()
+        health.troubles = troubles.map(\.what)
         for partition in shard.table.all {
             if let replica = partition.replica { health.add(judge(partition, replica)) }
         }
@@ -106,10 +132,11 @@ final class HealthMonitor {
             )
         }
         let wanted = partition.replicasWanted ?? replica.configuration.voters.count
+        let lags = partition.recentCommits.overdue != nil && partition.inSyncNodes.count < wanted
         return ClusterHealth.Partition(
             // A leader that has lost its majority serves nobody, but steps down only after a while.
             hasLeader: replica.isAnsweredByQuorum,
-            lacksCopies: replica.answeringVoters < wanted,
+            lacksCopies: lags || replica.answeringVoters < wanted,
             isDamaged: replica.lacksEntries,
             refusesAcksAll: partition.copiesMin > wanted
         )

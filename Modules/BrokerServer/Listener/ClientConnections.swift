@@ -61,14 +61,15 @@ final class ClientConnections {
         let peer = channel.remoteAddress?.ipAddress ?? "unknown"
         let descriptor = try channel.descriptor
         let overQuota = broker.quotas.refusal(ofConnectionFrom: peer)
-        let isAdmitted = limits.connections.withLock { limits in
-            guard let refusal = overQuota ?? limits.admit(peer, descriptor: descriptor) else {
-                return true
-            }
-            limits.log(refusal, of: peer, logger)
-            return false
+        let refusal = limits.connections.withLock { limits in
+            let refusal = overQuota ?? limits.admit(peer, descriptor: descriptor)
+            if let refusal { limits.log(refusal, of: peer, logger) }
+            return refusal
         }
-        guard isAdmitted else { throw ChannelError.operationUnsupported }
+        if let refusal {
+            if refusal.hitsEverybody { limits.troubles.note(.connections(refusal)) }
+            throw ChannelError.operationUnsupported
+        }
         let connection = KafkaConnection(
             broker: broker,
             peer: peer,

@@ -17,6 +17,14 @@ struct ConnectionLimits {
         /// The address makes more connections than its quota allows.
         case tooOften(perSecond: Int)
 
+        /// Whether clients of other addresses are refused as well.
+        var hitsEverybody: Bool {
+            switch self {
+            case .total, .descriptors: true
+            case .perAddress, .tooOften: false
+            }
+        }
+
         var description: String {
             switch self {
             case .total(let limit): "\(limit) clients are connected, which is the limit"

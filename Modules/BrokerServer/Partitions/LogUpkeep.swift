@@ -124,6 +124,7 @@ final class LogUpkeep {
             pause(partition, Self.pauseWithoutState)
         case .failure(let error):
             pause(partition, Self.pauseAfterFailure)
+            partition.cleaning.failures += 1
             shard.metrics.cleaningFailed()
             BrokerLogLines.cleaningFailed(partition, error, shard.logger)
             switch error {

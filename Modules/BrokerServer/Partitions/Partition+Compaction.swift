@@ -14,6 +14,8 @@ struct CleaningNotes {
     var goal: Offset = 0
     /// How many came to nothing since the last one that did not.
     var attempts = 0
+    /// How many of these have ended with an error.
+    var failures = 0
     /// The latest segments of nothing but notes that have ended since: their offset and bytes.
     var noteSegments: (offset: Offset, bytes: UInt64) = (-1, 0)
 }
@@ -22,6 +24,11 @@ struct CleaningNotes {
 extension Partition {
     /// After this time a leader waits no longer for replicas that lag behind; milliseconds.
     private static let patienceForOthers: Int64 = 600_000
+
+    /// Whether a cleaning is due that has failed three times in a row.
+    var failsToClean: Bool {
+        cleaning.failures >= 3 && cleaning.dueSince != nil && compaction != nil
+    }
 
     /// The log's history with the bytes that there really are.
     var storedHistory: LogHistory {

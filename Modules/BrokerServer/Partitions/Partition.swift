@@ -55,6 +55,8 @@ public final class Partition {
     var copiesMin = TopicConfigs.defaults.minInsyncReplicas
     /// How many replicas are to keep up, as the metadata say; nil if they do not.
     var replicasWanted: Int?
+    /// By which a leader tells the followers that lag.
+    var recentCommits = RecentCommits()
     /// The replica that is to lead, as the metadata say; nil if they do not and while replicas
     /// move.
     var preferredLeader: NodeID?

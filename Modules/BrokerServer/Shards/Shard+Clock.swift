@@ -4,7 +4,8 @@ import Synchronization
 /// What is known of the controllers' clock.
 ///
 /// A leader deletes records on all replicas when it finds them too old. A clock that is days ahead
-/// must not delete what was just written: so both clocks have to agree that it is old.
+/// must not delete what was just written: so both clocks have to agree that it is old. The
+/// controller leader often runs on a broker's machine, so most brokers have to agree as well.
 ///
 /// - Thread: any.
 final class ControllersClock: Sendable {
@@ -27,12 +28,15 @@ final class ControllersClock: Sendable {
     ///
     /// - Parameters:
     ///   - time: theirs, in Unix milliseconds.
+    ///   - brokers: that of most brokers, as in `BrokerHeartbeatResponse`.
     ///   - unix: this machine's.
     /// - Returns: the difference in seconds once it is too large, 0 when that is over, else nil.
-    func note(_ time: Int64, unix: Int64, uptime: Int64) -> Int64? {
+    func note(_ time: Int64, brokers: Int64? = nil, unix: Int64, uptime: Int64) -> Int64? {
         // Years that no clock shows would overflow.
         guard (0..<1 << 50).contains(time) else { return nil }
-        difference.store(time - uptime, ordering: .relaxed)
+        let agreed = min(time, brokers ?? time)
+        // Until a new leader has heard enough brokers, what was told before still counts.
+        if agreed >= 0 { difference.store(agreed - uptime, ordering: .relaxed) }
         let seconds = (unix - time) / 1_000
         let differs = abs(unix - time) > Self.tolerance
         guard self.differs.exchange(differs, ordering: .relaxed) != differs else { return nil }
@@ -63,9 +67,10 @@ extension Shard {
     func awaitClock() { shared.limits.controllersClock.await(uptime: uptime) }
 
     /// Compares this machine's clock with the controllers'; called with each heartbeat.
-    func compareClock(with time: Int64) {
+    func compareClock(with time: Int64, ofBrokers brokers: Int64?) {
         let clock = shared.limits.controllersClock
-        if let seconds = clock.note(time, unix: unixMilliseconds, uptime: uptime) {
+        if let seconds = clock.note(time, brokers: brokers, unix: unixMilliseconds, uptime: uptime)
+        {
             BrokerLogLines.clockDiffers(by: seconds, logger)
         }
     }

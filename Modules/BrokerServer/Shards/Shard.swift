@@ -137,6 +137,8 @@ final class Shard {
         partitionsGauge.set(table.count)
         reassigningGauge.set(reassigner.count)
         noteTopics()
+        lookForTroubles()
+        for partition in table.all { partition.lookAtFollowers() }
     }
 }
 
@@ -316,6 +318,7 @@ extension Shard {
 
     /// The replica's role, term or leader changed, or its leadership is confirmed.
     func leadershipChanged(of partition: Partition) {
+        partition.recentCommits = RecentCommits()
         leaderChanged()
         announce(partition.identity.group)
         reassigner.look(at: partition.identity.group)

@@ -28,6 +28,8 @@ public final class SharedLimits: Sendable {
     let creations: Mutex<TopicCreations>
     /// What `/metrics` shows of topics and groups.
     let topicMetrics = TopicMetrics()
+    /// What has hurt clients of late.
+    let troubles = Troubles()
     /// What the broker has done, for charts.
     let history = MetricHistory()
 

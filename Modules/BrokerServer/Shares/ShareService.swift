@@ -115,6 +115,8 @@ final class ShareService {
 
 extension ShareService {
     func tellOfTooManyGroups(_ group: String, in partition: Partition) {
+        let trouble = Trouble.shareGroups(topic: partition.topic, partition: partition.id)
+        shard?.shared.limits.troubles.note(trouble)
         guard let unlogged = lines.take(.tooManyGroups) else { return }
         BrokerLogLines.shareGroupRefused(group, partition, unlogged, logger)
     }

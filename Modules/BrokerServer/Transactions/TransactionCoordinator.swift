@@ -15,6 +15,7 @@ final class TransactionCoordinator {
     /// How many partitions `__transaction_state` has; nil while it does not exist.
     private let partitionCount: () -> Int32?
     private let surroundings: TransactionsPartition.Surroundings
+    private let troubles: Troubles
     private let logger: Logger
     private let committed: CounterMetric
     private let aborted: CounterMetric
@@ -25,11 +26,13 @@ final class TransactionCoordinator {
         partitionCount: @escaping () -> Int32?,
         surroundings: TransactionsPartition.Surroundings,
         metrics: MetricsRegistry,
+        troubles: Troubles,
         logger: Logger
     ) {
         self.settings = settings
         self.partitionCount = partitionCount
         self.surroundings = surroundings
+        self.troubles = troubles
         self.logger = logger
         committed = metrics.counter(.transactions, ["result": "committed"])
         aborted = metrics.counter(.transactions, ["result": "aborted"])
@@ -57,6 +60,7 @@ final class TransactionCoordinator {
                 markers: broker.markers
             ),
             metrics: broker.metrics.registry,
+            troubles: shard.shared.limits.troubles,
             logger: broker.logger
         )
     }
@@ -74,6 +78,7 @@ final class TransactionCoordinator {
         )
         let logger = logger
         partition.loaded = { BrokerLogLines.loadedTransactions(of: $0, logger) }
+        partition.lackedRoom = { [troubles] in troubles.note(.transactionalIDs(number)) }
         let (committed, aborted) = (committed, aborted)
         partition.completed = { ($0 == .completeCommit ? committed : aborted).add() }
         partition.timedOut = { BrokerLogLines.transactionTimedOut($0, $1, logger) }

@@ -77,6 +77,8 @@ final class TransactionsPartition {
     private(set) var unreadableRecords = 0
     /// Called when this broker has begun to coordinate the ids.
     var loaded: (TransactionsPartition) -> Void = { _ in }
+    /// Called when a new id is refused for lack of room.
+    var lackedRoom: () -> Void = {}
     /// Called when all partitions of a transaction have committed its end.
     var completed: (TransactionState) -> Void = { _ in }
     /// Called when a transaction was aborted because it has lasted too long.
@@ -242,6 +244,7 @@ extension TransactionsPartition {
         if current == nil, case .initialize(_, _, let user) = job.request,
             !room.hasRoom(for: user, besides: comingRoom, settings)
         {
+            lackedRoom()
             return job.refuse(.policyViolation)
         }
         let now = surroundings.clock().unixMilliseconds

@@ -132,6 +132,7 @@ public struct ClusterReport: Sendable {
         case .failure: health.controllers = .leaderless
         case .success(let quorum):
             health.controllersAway = quorum.controllers.count { $0.isVoter && !$0.isActive }
+            health.troubles = quorum.troubles.map(\.what)
         }
         return health
     }
@@ -159,8 +160,22 @@ public struct ClusterReport: Sendable {
                 let count = Words.count(letters, "dead letter")
                 remarks.append("\(count) without a dead letter topic: see `martlet cluster doctor`")
             }
+            remarks += troubles(of: broker).map(\.what)
             return remarks.isEmpty ? nil : (broker.id, remarks)
         }
+    }
+
+    /// What a broker says of its troubles; to lack the controllers is one if others reach them.
+    func troubles(of broker: BrokerDescription) -> [(what: String, advice: String)] {
+        guard let condition = broker.condition else { return [] }
+        let told = condition.troubles.map { (what: $0.what, advice: $0.advice) }
+        guard condition.lacksControllers, case .success = controllers else { return told }
+        let cutOff = (
+            what: "it hears no controller leader, and so of no new topics, users and rules",
+            advice: "journalctl -u brokerd there says why. Look at the network and the "
+                + "certificates between it and the controllers."
+        )
+        return [cutOff] + told
     }
 
     /// A broker's own health, as it describes it.

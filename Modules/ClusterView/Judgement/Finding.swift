@@ -22,8 +22,22 @@ public struct Finding: Encodable, Equatable, Sendable {
     /// All that is wrong, the worst first.
     public static func all(_ report: ClusterReport) -> [Finding] {
         controllers(report) + brokersAway(report) + leaderless(report) + disks(report)
-            + behind(report) + transactions(report) + deadLetters(report) + topics(report)
-            + deadLetterTopics(report) + thin(report)
+            + troubles(report) + behind(report) + transactions(report) + deadLetters(report)
+            + topics(report) + deadLetterTopics(report) + thin(report)
+    }
+
+    /// What daemons say in their own words.
+    private static func troubles(_ report: ClusterReport) -> [Finding] {
+        let ofMachines = ((try? report.controllers.get())?.troubles ?? []).map { trouble in
+            let sentence = trouble.what.prefix(1).uppercased() + String(trouble.what.dropFirst())
+            return Finding(what: "\(sentence).", advice: trouble.advice)
+        }
+        let ofBrokers = report.cluster.brokers.flatMap { broker in
+            report.troubles(of: broker).map {
+                Finding(what: "Broker \(broker.id): \($0.what).", advice: $0.advice)
+            }
+        }
+        return ofMachines + ofBrokers
     }
 
     private static func deadLetters(_ report: ClusterReport) -> [Finding] {

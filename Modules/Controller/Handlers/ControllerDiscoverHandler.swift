@@ -9,6 +9,7 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
     let directoryID: DirectoryID
     let store: MetadataStore
     var certificates: @Sendable () -> [CertificateReport] = { [] }
+    var clock: any ControllerClock = SystemControllerClock()
 
     func handle(
         _ request: ControllerDiscoverRequest,
@@ -18,6 +19,10 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
         // A leader that is not confirmed yet cannot answer requests; the sender asks again soon.
         let leader = leadership.leader == id && !leadership.isConfirmed ? nil : leadership.leader
         let cluster = store.clusterID
+        let condition = ControllerCondition(
+            diskState: store.disk.rawValue,
+            unixMilliseconds: clock.unixMilliseconds
+        )
         return ControllerDiscoverResponse(
             controllerID: id,
             clusterID: cluster,
@@ -37,7 +42,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
                 uniquingKeysWith: { first, _ in first }
             ),
             featureLevel: FeatureLevel.newest,
-            certificates: request.wantsCertificates == true ? certificates() : nil
+            certificates: request.wantsCertificates == true ? certificates() : nil,
+            condition: request.wantsCondition == true ? condition : nil
         )
     }
 }

@@ -196,6 +196,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     public var moreDirectories: [FurtherDirectory]?
     /// Its listeners for Kafka clients; nil if it has only the usual one, and from older releases.
     public var listeners: [ListenerAddress]?
+    /// Its clock, in Unix milliseconds; nil from older releases.
+    public var unixMilliseconds: Int64?
 
     /// Makes a value from its fields.
     public init(
@@ -208,7 +210,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         givenKey: OrderKey? = nil,
         logReached: UInt64? = nil,
         moreDirectories: [FurtherDirectory]? = nil,
-        listeners: [ListenerAddress]? = nil
+        listeners: [ListenerAddress]? = nil,
+        unixMilliseconds: Int64? = nil
     ) {
         self.session = session
         self.metadataVersion = metadataVersion
@@ -220,6 +223,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         self.logReached = logReached
         self.moreDirectories = moreDirectories
         self.listeners = listeners
+        self.unixMilliseconds = unixMilliseconds
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -233,6 +237,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         case logReached = "log_reached"
         case moreDirectories = "more_directories"
         case listeners
+        case unixMilliseconds = "unix_ms"
     }
 }
 
@@ -285,18 +290,23 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
     public var showsKey: Bool?
     /// The leader's clock, in Unix milliseconds; nil from older releases.
     public var unixMilliseconds: Int64?
+    /// The time that the clocks of most online brokers have reached, in Unix milliseconds; -1 until
+    /// the leader has heard enough of them, nil from older releases.
+    public var brokersMilliseconds: Int64?
 
     /// Makes a value from its fields.
     public init(
         wantGroups: Bool,
         metadataVersion: MetadataVersion,
         showsKey: Bool? = nil,
-        unixMilliseconds: Int64? = nil
+        unixMilliseconds: Int64? = nil,
+        brokersMilliseconds: Int64? = nil
     ) {
         self.wantGroups = wantGroups
         self.metadataVersion = metadataVersion
         self.showsKey = showsKey
         self.unixMilliseconds = unixMilliseconds
+        self.brokersMilliseconds = brokersMilliseconds
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -304,6 +314,7 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
         case metadataVersion = "metadata_version"
         case showsKey = "shows_order_key"
         case unixMilliseconds = "unix_ms"
+        case brokersMilliseconds = "brokers_unix_ms"
     }
 }
 

@@ -114,6 +114,8 @@ public struct DescribeControllersResponse: Codable, Equatable, Sendable {
     public var unixMilliseconds: Int64
     /// Every replica, in order of nodes.
     public var controllers: [ControllerDescription]
+    /// What is wrong with controllers' disks and with daemons' clocks; nil from older releases.
+    public var troubles: [TroubleReport]?
 
     /// Makes a value from its fields.
     public init(
@@ -121,13 +123,15 @@ public struct DescribeControllersResponse: Codable, Equatable, Sendable {
         epoch: ControllerEpoch,
         committed: LogIndex,
         unixMilliseconds: Int64,
-        controllers: [ControllerDescription]
+        controllers: [ControllerDescription],
+        troubles: [TroubleReport]? = nil
     ) {
         self.leaderID = leaderID
         self.epoch = epoch
         self.committed = committed
         self.unixMilliseconds = unixMilliseconds
         self.controllers = controllers
+        self.troubles = troubles
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -136,6 +140,7 @@ public struct DescribeControllersResponse: Codable, Equatable, Sendable {
         case committed
         case unixMilliseconds = "unix_ms"
         case controllers
+        case troubles
     }
 }
 

@@ -10,12 +10,18 @@ public struct ControllerDiscoverRequest: InterBrokerRequest {
 
     /// Whether a controller is to tell of its certificates, too.
     public var wantsCertificates: Bool?
+    /// Whether a controller is to tell of its disk and its clock, too.
+    public var wantsCondition: Bool?
 
     /// Makes a value from its fields.
-    public init(wantsCertificates: Bool? = nil) { self.wantsCertificates = wantsCertificates }
+    public init(wantsCertificates: Bool? = nil, wantsCondition: Bool? = nil) {
+        self.wantsCertificates = wantsCertificates
+        self.wantsCondition = wantsCondition
+    }
 
     private enum CodingKeys: String, CodingKey {
         case wantsCertificates = "wants_certificates"
+        case wantsCondition = "wants_condition"
     }
 }
 
@@ -47,6 +53,8 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
     public var featureLevel: Int?
     /// The certificates that it uses; nil unless they were asked for, and from older releases.
     public var certificates: [CertificateReport]?
+    /// Its disk and its clock; nil unless they were asked for, and from older releases.
+    public var condition: ControllerCondition?
 
     /// Makes a value from its fields.
     public init(
@@ -62,7 +70,8 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         replicas: [ControllerPlace] = [],
         incarnations: [String: UInt32] = [:],
         featureLevel: Int? = nil,
-        certificates: [CertificateReport]? = nil
+        certificates: [CertificateReport]? = nil,
+        condition: ControllerCondition? = nil
     ) {
         self.controllerID = controllerID
         self.clusterID = clusterID
@@ -77,6 +86,7 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         self.incarnations = incarnations
         self.featureLevel = featureLevel
         self.certificates = certificates
+        self.condition = condition
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -93,6 +103,7 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
         case incarnations
         case featureLevel = "feature_level"
         case certificates
+        case condition
     }
 
     /// Reads the fields; missing ones get their defaults.
@@ -112,6 +123,7 @@ public struct ControllerDiscoverResponse: Codable, Equatable, Sendable {
             try fields.decodeIfPresent([String: UInt32].self, forKey: .incarnations) ?? [:]
         featureLevel = try fields.decodeIfPresent(Int.self, forKey: .featureLevel)
         certificates = try fields.decodeIfPresent([CertificateReport].self, forKey: .certificates)
+        condition = try fields.decodeIfPresent(ControllerCondition.self, forKey: .condition)
     }
 }
 

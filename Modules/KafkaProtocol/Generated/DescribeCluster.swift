@@ -107,6 +107,10 @@ public struct DescribeClusterResponse: KafkaMessage {
     public var daemons: [DescribedDaemon] = []
     /// `waitingDeadLetters`, in all versions.
     public var waitingDeadLetters: [WaitingDeadLetters] = []
+    /// `troubles`, in all versions.
+    public var troubles: [Trouble] = []
+    /// `lacksControllers`, in all versions.
+    public var lacksControllers: Bool = false
 
     /// All fields at their defaults.
     public init() {}
@@ -159,6 +163,12 @@ public struct DescribeClusterResponse: KafkaMessage {
                 case 10012:
                     waitingDeadLetters = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try WaitingDeadLetters(reading: &inner, version: version) }
                     try field.reader.expectEnd()
+                case 10020:
+                    troubles = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try Trouble(reading: &inner, version: version) }
+                    try field.reader.expectEnd()
+                case 10021:
+                    lacksControllers = try field.reader.readBool()
+                    try field.reader.expectEnd()
                 default: break
                 }
             }
@@ -180,7 +190,7 @@ public struct DescribeClusterResponse: KafkaMessage {
         writer.writeInteger(clusterAuthorizedOperations)
         if flexible {
             // A tag whose value is the default is not written: old clients mis-skip tags.
-            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1)
+            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1) + (troubles == [] ? 0 : 1) + (lacksControllers == false ? 0 : 1)
             writer.writeUnsignedVarint(count)
             if diskState != 0 {
                 writer.writeTaggedField(10000) {
@@ -240,6 +250,18 @@ public struct DescribeClusterResponse: KafkaMessage {
                 writer.writeTaggedField(10012) {
                     (body: inout KafkaWriter) in
                     body.writeArray(waitingDeadLetters, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
+                }
+            }
+            if troubles != [] {
+                writer.writeTaggedField(10020) {
+                    (body: inout KafkaWriter) in
+                    body.writeArray(troubles, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
+                }
+            }
+            if lacksControllers != false {
+                writer.writeTaggedField(10021) {
+                    (body: inout KafkaWriter) in
+                    body.writeBool(lacksControllers)
                 }
             }
         }
@@ -428,6 +450,33 @@ public struct DescribeClusterResponse: KafkaMessage {
             writer.writeString(topic, flexible: flexible)
             writer.writeString(deadLetterTopic, flexible: flexible)
             writer.writeInteger(letterCount)
+            if flexible { writer.writeUnsignedVarint(0) }
+        }
+    }
+
+    /// One of `troubles`.
+    public struct Trouble: Equatable, Sendable {
+        /// `what`, in all versions.
+        public var what: String = ""
+        /// `advice`, in all versions.
+        public var advice: String = ""
+
+        /// All fields at their defaults.
+        public init() {}
+
+        /// Reads the fields of a version; the version must be in range.
+        public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+            let flexible = true
+            what = try reader.readString(flexible: flexible)
+            advice = try reader.readString(flexible: flexible)
+            if flexible { try reader.skipTaggedFields() }
+        }
+
+        /// Writes the fields of a version; the version must be in range.
+        public func write(to writer: inout KafkaWriter, version: Int16) {
+            let flexible = true
+            writer.writeString(what, flexible: flexible)
+            writer.writeString(advice, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

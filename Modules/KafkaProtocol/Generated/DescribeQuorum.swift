@@ -91,6 +91,8 @@ public struct DescribeQuorumResponse: KafkaMessage {
     public var topics: [TopicData] = []
     /// `nodes`, in versions 2 to 2.
     public var nodes: [Node] = []
+    /// `troubles`, in all versions.
+    public var troubles: [Trouble] = []
 
     /// All fields at their defaults.
     public init() {}
@@ -106,7 +108,18 @@ public struct DescribeQuorumResponse: KafkaMessage {
         if version >= 2 {
             nodes = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try Node(reading: &inner, version: version) }
         }
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 10000:
+                    troubles = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try Trouble(reading: &inner, version: version) }
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -120,7 +133,17 @@ public struct DescribeQuorumResponse: KafkaMessage {
         if version >= 2 {
             writer.writeArray(nodes, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         }
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (troubles == [] ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if troubles != [] {
+                writer.writeTaggedField(10000) {
+                    (body: inout KafkaWriter) in
+                    body.writeArray(troubles, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
+                }
+            }
+        }
     }
 
     /// One of `topics`.
@@ -385,6 +408,33 @@ public struct DescribeQuorumResponse: KafkaMessage {
                 writer.writeInteger(port)
                 if flexible { writer.writeUnsignedVarint(0) }
             }
+        }
+    }
+
+    /// One of `troubles`.
+    public struct Trouble: Equatable, Sendable {
+        /// `what`, in all versions.
+        public var what: String = ""
+        /// `advice`, in all versions.
+        public var advice: String = ""
+
+        /// All fields at their defaults.
+        public init() {}
+
+        /// Reads the fields of a version; the version must be in range.
+        public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+            let flexible = true
+            what = try reader.readString(flexible: flexible)
+            advice = try reader.readString(flexible: flexible)
+            if flexible { try reader.skipTaggedFields() }
+        }
+
+        /// Writes the fields of a version; the version must be in range.
+        public func write(to writer: inout KafkaWriter, version: Int16) {
+            let flexible = true
+            writer.writeString(what, flexible: flexible)
+            writer.writeString(advice, flexible: flexible)
+            if flexible { writer.writeUnsignedVarint(0) }
         }
     }
 }

@@ -23,6 +23,13 @@ import Testing
         }
     }
 
+    /// Lets the groups of `fill` use up the reserve for offsets, too.
+    private func fillReserve(_ driver: OffsetsPartitionDriver) {
+        for id in driver.table.store.groups.keys where id.hasPrefix("other") {
+            for number in 0..<20 { _ = driver.commit(1, in: id, topic: "v\(number)") }
+        }
+    }
+
     private func join(
         _ id: String,
         bytes: Int,
@@ -48,9 +55,10 @@ import Testing
         }
         #expect((Self.limit * 3 / 4...Self.limit).contains(notes) && warnings == 1)
         #expect(driver.commit(1, in: "new").value == [.invalidCommitOffsetSize])
+        #expect(driver.table.isFull && driver.table.largestGroups(1).first?.bytes ?? 0 > 4_000)
         driver.table.delete("other-0") { #expect($0 == nil) }
         driver.wait(seconds: 1)
-        #expect(driver.commit(1, in: "new").value == [nil])
+        #expect(driver.commit(1, in: "new").value == [nil] && !driver.table.isFull)
     }
 
     @Test func `a group goes on committing and rebalancing when the room is full`() {
@@ -58,6 +66,7 @@ import Testing
         #expect(driver.commit(1, in: "old").value == [nil])
         let member = driver.stableMember()
         fill(driver)
+        fillReserve(driver)
         #expect(driver.commit(2, in: "old", metadata: "a short note").value == [nil])
         #expect(driver.commit(3, in: "old", metadata: note).value == [.invalidCommitOffsetSize])
         func transaction(_ producer: Int64) -> OffsetsTransaction {
@@ -103,5 +112,34 @@ import Testing
             driver.error(ModernGroupDriver.joining($0, topics: topics), kind)
         }
         #expect(errors == [nil, nil, .groupMaxSizeReached, nil])
+    }
+
+    @Test func `new groups do not lock out those that are there`() {
+        let driver = start()
+        for id in ["large", "small", "g"] { #expect(driver.commit(1, in: id).value == [nil]) }
+        fill(driver)
+        #expect(join("new", bytes: 100, driver)?.error == .groupMaxSizeReached)
+        #expect(driver.commit(1, in: "small", topic: "another").value == [nil])
+        fillReserve(driver)
+        #expect(join("large", bytes: 10_000, driver)?.generation == 1)
+        // Now the others take all that members can get, and one group's own part is left.
+        for id in driver.table.store.groups.keys where id.hasPrefix("other") {
+            for bytes in [3_000, 300, 1] { _ = join(id, bytes: bytes, driver) }
+        }
+        #expect(join("g", bytes: 3_000, driver)?.error == .groupMaxSizeReached)
+        #expect(join("small", bytes: 300, driver)?.generation == 1)
+    }
+
+    @Test func `a group with offsets can be joined when there are too many groups`() {
+        var settings = ConsumerGroupSettings.quick
+        settings.groupsMax = 1
+        let driver = OffsetsPartitionDriver(settings)
+        driver.log.lead(term: 1)
+        var refused: [String] = []
+        driver.table.lackedRoom = { refused.append($1) }
+        #expect(driver.commit(1, in: "old").value == [nil])
+        #expect(join("other", bytes: 1, driver)?.generation == 1)
+        #expect(join("new", bytes: 1, driver)?.error == .groupMaxSizeReached && refused == ["new"])
+        #expect(join("old", bytes: 1, driver)?.generation == 1)
     }
 }

@@ -105,14 +105,15 @@ import Testing
                     controller(1, isVoter: true, isActive: true),
                     controller(2, isVoter: true, isActive: false),
                     controller(3, isVoter: false, isActive: true),
-                ]
+                ],
+                troubles: [TroubleReport(what: "it is full", advice: "Empty it.")]
             )
         }
         let answer = try await describe(client, "__cluster_metadata", version)
         #expect(answer.errorCode == 0)
         let partition = try #require(answer.topics.first?.partitions.first)
         #expect(partition.leaderId == 1 && partition.leaderEpoch == 4)
-        #expect(partition.highWatermark == 30)
+        #expect(partition.highWatermark == 30 && answer.troubles.map(\.what) == ["it is full"])
         #expect(partition.currentVoters.map(\.replicaId) == [1, 2])
         #expect(partition.currentVoters.map(\.logEndOffset) == [10, 20])
         #expect(partition.observers.map(\.replicaId) == [3])

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Metadata
 import Model
 import NIOCore
 import NIOEmbedded
@@ -9,36 +10,59 @@ import Testing
 
 @testable import BrokerServer
 
-/// When a leader of three replicas answers, if the topic wants more copies than a majority.
+/// Which copies a leader of three replicas waits for, and which it counts as in sync.
 @Suite struct CopiesTests {
-    @Test func `a batch that comes again before its commit waits for as many copies`() throws {
+    private let manual: ManualBroker
+    private let partition: Partition
+    private let replica: Replica
+    private let followers: [NodeID]
+
+    init() throws {
         let manual = try ManualBroker()
-        let manager = manual.broker.manager
         for id: Int32 in [2, 3] { manual.broker.played.register(id) }
         manual.broker.played.place("t", on: [1, 2, 3])
         manual.settle()
         let partition = try #require(manual.broker.shard.table.partition("t", 0))
         let replica = try #require(partition.replica)
-        let followers = replica.configuration.voters.filter { $0 != replica.nodeID }
-
-        /// Lets a follower agree: to an election, or to all entries so far.
-        func agree(_ follower: NodeID, _ type: MessageType) {
-            let answer = Message(
-                type: type,
-                to: replica.nodeID,
-                from: follower,
-                term: type == .preVoteResponse ? replica.term + 1 : replica.term,
-                index: replica.log.lastIndex
-            )
-            manager.receive([ReceivedMessage(group: replica.id, message: answer, chain: nil)])
-            manual.settle()
-        }
-        manager.campaign(replica.id)
+        (self.manual, self.partition, self.replica) = (manual, partition, replica)
+        followers = replica.configuration.voters.filter { $0 != replica.nodeID }
+        manual.broker.manager.campaign(replica.id)
         manual.settle()
         for type in [MessageType.preVoteResponse, .voteResponse, .appendResponse] {
             for follower in followers { agree(follower, type) }
         }
         try #require(partition.isConfirmedLeader)
+    }
+
+    /// Lets a follower agree: to an election, or to all entries so far.
+    private func agree(_ follower: NodeID, _ type: MessageType) {
+        let answer = Message(
+            type: type,
+            to: replica.nodeID,
+            from: follower,
+            term: type == .preVoteResponse ? replica.term + 1 : replica.term,
+            index: replica.log.lastIndex
+        )
+        let received = ReceivedMessage(group: replica.id, message: answer, chain: nil)
+        manual.broker.manager.receive([received])
+        manual.settle()
+    }
+
+    @Test func `a follower that answers and lacks what is 30 seconds old is not in sync`() throws {
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        manual.receive(TestClient.frame(.produce, 9, request), on: try manual.connect())
+        manual.settle()
+        agree(followers[0], .appendResponse)
+        for _ in 0..<3 { partition.lookAtFollowers() }
+        #expect(partition.inSyncNodes.count == 3 && manual.broker.lookAtPartitions().isWell)
+        partition.lookAtFollowers()
+        #expect(replica.answeringVoters == 3 && !partition.inSyncNodes.contains(followers[1]))
+        #expect(manual.broker.lookAtPartitions().underReplicated == 1)
+        agree(followers[1], .appendResponse)
+        #expect(partition.inSyncNodes.count == 3 && manual.broker.lookAtPartitions().isWell)
+    }
+
+    @Test func `a batch that comes again before its commit waits for as many copies`() throws {
         partition.copiesMin = 3
 
         let request = ServingTests.produceRequest("t", 0, testBatch(["a"], producer: (7, 0, 0)))

@@ -31,4 +31,15 @@ import Testing
         }
         #expect(clock.earlier(unix: now, uptime: 600_005) == now)
     }
+
+    @Test func `a controller leader with the same wrong clock makes no record too old`() {
+        let (clock, wrong) = (ControllersClock(), now + tenDays)
+        clock.await(uptime: 0)
+        _ = clock.note(wrong, brokers: -1, unix: wrong, uptime: 0)
+        #expect(clock.earlier(unix: wrong, uptime: 0) == nil)
+        for brokers in [now, -1, .min] {
+            _ = clock.note(wrong, brokers: brokers, unix: wrong, uptime: 0)
+            #expect(clock.earlier(unix: wrong, uptime: 0) == now + 60_000)
+        }
+    }
 }

@@ -19,6 +19,8 @@ BIN, METRICS, PORTS = pathlib.Path(sys.argv[1]), sys.argv[2], sys.argv[3:]
 PLACE = 'instance="a"'
 CERTIFICATE = f'martlet_certificate_expiry_seconds{{{PLACE},certificate="peer"}}'
 LETTERS = f'martlet_share_records_total{{{PLACE},event="dead_letter_failed"}}'
+TROUBLE = f'martlet_troubles{{{PLACE},kind="groups"}}'
+CLOCK = f"martlet_clock_timestamp_seconds{{{PLACE}}}"
 DAY = 86400
 
 
@@ -59,6 +61,8 @@ STATES = {
     ),
     "VersionsDiffer": ("25h", {build("a", "1"): "1x1600", build("b", "2"): "1x1600"}),
     "DaemonAway": ("20m", {build("a", "1"): "1x10 stale"}),
+    "BrokerNeedsAttention": ("10m", {TROUBLE: "1x60"}),
+    "ClockWrong": ("10m", {CLOCK: f"{DAY}+60x60"}),
     "DiskFull": ("5m", {f"martlet_disk_state{{{PLACE}}}": "2x60"}),
     "DiskNearlyFull": ("10m", {f"martlet_disk_state{{{PLACE}}}": "1x60"}),
     "DiskFillsUp": ("5h", {f"martlet_disk_free_bytes{{{PLACE}}}": "1000000-1000x600"}),
@@ -85,6 +89,8 @@ HEALTHY = {
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
     f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "1x60",
     LETTERS: "3x60",
+    TROUBLE: "0x60",
+    CLOCK: "2+60x60",
     CERTIFICATE: f"{31 * DAY}-60x60",
     requests("ok"): "0+60x60",
     requests("error"): "0x60",
@@ -113,7 +119,8 @@ def judge_rules(alerts):
     if set(alerts) != set(STATES):
         sys.exit(f"alerts without a state here, or the reverse: {set(alerts) ^ set(STATES)}")
     tests = [state(HEALTHY, "1h", 'ALERTS{alertstate="firing"}', [])]
-    for name, (when, series) in STATES.items():
+    none_runs = ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})
+    for name, (when, series) in [*STATES.items(), ("NoControllerLeads", none_runs)]:
         question = f'count(ALERTS{{alertname="Martlet{name}",alertstate="firing"}})'
         tests.append(state(series, when, question, [{"value": 1}]))
     # JSON is YAML.

@@ -91,7 +91,7 @@ extension OffsetsPartition {
     ) {
         if let error = unavailable(for: id) { return completion(error) }
         if modern[id] == nil, !adding.isEmpty, !hasOffsetsOrClassicGroup(id) {
-            guard hasRoomForGroup(of: .share) else {
+            guard hasRoomForGroup(id, of: .share) else {
                 return completion(.groupMaxSizeReached)
             }
             modern[id] = LiveModernGroup(ModernGroup(id: id, kind: .share, settings: settings))

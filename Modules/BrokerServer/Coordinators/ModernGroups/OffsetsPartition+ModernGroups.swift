@@ -55,7 +55,7 @@ extension OffsetsPartition {
         do throws(GroupRefusal) {
             let live = try group(id, kind, for: beat, context)
             guard live.group.kind == kind else { throw Self.otherKind(id, kind) }
-            guard takeRoom(growth(of: id, by: beat), for: id) else {
+            guard takeRoom(growth(of: id, by: beat), of: .members, for: id) else {
                 throw GroupRefusal(.groupMaxSizeReached, "The coordinator's groups hold too much.")
             }
             try live.group.admit(beat, context)
@@ -91,20 +91,24 @@ extension OffsetsPartition {
             if classic.state == .stable {
                 return LiveModernGroup(try ModernGroup(upgrading: classic, context))
             }
-        } else if !hasRoomForGroup(of: kind) {
+        } else if !hasRoomForGroup(id, of: kind) {
             throw GroupRefusal(.groupMaxSizeReached, "The coordinator has too many groups.")
         }
         return LiveModernGroup(ModernGroup(id: id, kind: kind, settings: settings))
     }
 
-    /// Whether another group may be made.
+    /// Whether a live group may be made; one of which offsets are stored is not another group.
     ///
     /// Share groups never expire, so they get half of the room at most.
-    func hasRoomForGroup(of kind: ModernGroupKind) -> Bool {
-        guard groups.count + modern.count < settings.groupsMax else { return false }
+    func hasRoomForGroup(_ id: String, of kind: ModernGroupKind) -> Bool {
+        guard store.groups[id] == nil else { return true }
         let half = settings.groupsMax / 2
-        return kind != .share || modern.count < half
-            || modern.values.count { $0.group.kind == .share } < half
+        let hasRoom =
+            groups.count + modern.count < settings.groupsMax
+            && (kind != .share || modern.count < half
+                || modern.values.count { $0.group.kind == .share } < half)
+        if !hasRoom { noteRefusal(of: id) }
+        return hasRoom
     }
 
     /// How many members of consumer groups and share groups have others in their group.

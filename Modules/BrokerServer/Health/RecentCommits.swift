@@ -1,0 +1,28 @@
+import Model
+import Raft
+import RaftHost
+
+/// What a leader had committed at its last looks, which are ten seconds apart.
+///
+/// That a follower answers does not say that it keeps up: it may have hours of records to fetch.
+/// As in Kafka, one that lacks what is 30 seconds old is not in sync.
+struct RecentCommits {
+    /// The oldest first.
+    fileprivate var indices: (LogIndex, LogIndex, LogIndex) = (0, 0, 0)
+    /// The entry that voters need to be in sync; nil if all of them had it at the last look.
+    fileprivate(set) var overdue: LogIndex?
+}
+
+extension Partition {
+    /// Notes how far the log is committed, and whether a voter lags; every ten seconds.
+    func lookAtFollowers() {
+        guard isConfirmedLeader, let replica else { return }
+        let (due, second, third) = recentCommits.indices
+        let isMissed = replica.configuration.voters.contains {
+            $0 != replica.nodeID && replica.progress(of: $0)?.match ?? 0 < due
+        }
+        recentCommits.indices = (second, third, replica.commit)
+        recentCommits.overdue = isMissed ? due : nil
+        if isMissed { announcedRest = nil }
+    }
+}

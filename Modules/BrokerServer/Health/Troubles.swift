@@ -1,0 +1,144 @@
+import Logging
+import Model
+import NIOCore
+import Synchronization
+import Systemd
+
+/// Something that hurts clients while all partitions have leaders and copies.
+enum Trouble: Equatable, Sendable {
+    /// A partition of `__consumer_offsets` is full, or refuses a group that wants to grow.
+    case groups(PartitionID)
+    /// A partition of `__transaction_state` refuses new ids.
+    case transactionalIDs(PartitionID)
+    /// A partition has no place for another share group.
+    case shareGroups(topic: String, partition: Int32)
+    /// The broker holds as many delayed messages as it may.
+    case delayedMessages
+    /// New connections are refused, from whichever address.
+    case connections(ConnectionLimits.Refusal)
+    /// The cleaning of a partition fails again and again.
+    case compaction(topic: String, partition: Int32)
+
+    /// The labels of the metric `martlet_troubles`.
+    enum Kind: String, CaseIterable {
+        case groups
+        case transactionalIDs = "transactional_ids"
+        case shareGroups = "share_groups"
+        case delayedMessages = "delayed_messages"
+        case connections
+        case compaction
+        // Of these two `ClusterHealth` tells by itself.
+        case damagedData = "damaged_data"
+        case missingDirectory = "missing_directory"
+    }
+
+    var kind: Kind {
+        switch self {
+        case .groups: .groups
+        case .transactionalIDs: .transactionalIDs
+        case .shareGroups: .shareGroups
+        case .delayedMessages: .delayedMessages
+        case .connections: .connections
+        case .compaction: .compaction
+        }
+    }
+
+    /// The topic of clients that it names, if any.
+    var topic: String? {
+        switch self {
+        case .shareGroups(let topic, _), .compaction(let topic, _): topic
+        default: nil
+        }
+    }
+
+    /// What is wrong, as a part of a status line.
+    var what: String {
+        switch self {
+        case .groups(let number):
+            "\(TopicName.consumerOffsets.text)-\(number) has no room for more or larger groups"
+        case .transactionalIDs(let number):
+            "\(TopicName.transactionState.text)-\(number) refuses new transactional ids"
+        case .shareGroups(let topic, let number): "\(topic)-\(number) refuses new share groups"
+        case .delayedMessages: "there is no room for more delayed messages and retries"
+        case .connections(let refusal): "new clients are refused: \(refusal)"
+        case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"
+        }
+    }
+
+    /// What an operator does about it.
+    var advice: String {
+        switch self {
+        case .groups:
+            "The broker's journal names the largest groups. Stop the client that makes them, and "
+                + "delete those that nobody needs: martlet group list --state Empty; "
+                + "martlet group delete NAME. If they are large and needed, raise "
+                + "offsets_partition_memory_bytes on all brokers."
+        case .transactionalIDs:
+            "martlet txn list shows the ids; a producer should keep its own when it starts again. "
+                + "Unused ones go after transactional_id_expiration_minutes, which can be lowered."
+        case .shareGroups:
+            "Delete those that nobody needs: martlet group list --kind share; "
+                + "martlet group delete NAME"
+        case .delayedMessages:
+            "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max."
+        case .connections:
+            "ss -Htn on its machine shows who is connected. Stop clients that leave connections "
+                + "open, add brokers, or raise LimitNOFILE= if that is the limit."
+        case .compaction:
+            "Its log grows meanwhile. The broker's journal says why; a cleaning needs free room "
+                + "on the disk."
+        }
+    }
+}
+
+/// The troubles that a broker has had of late; of each kind the last one.
+///
+/// Whoever meets one notes it, again and again while it lasts. Nobody has to say that it is over.
+///
+/// - Thread: any.
+final class Troubles: Sendable {
+    /// For how long a trouble counts after it was noted.
+    static let life = TimeAmount.minutes(1)
+
+    private let noted = Mutex<[Trouble.Kind: (trouble: Trouble, time: NIODeadline)]>([:])
+
+    func note(_ trouble: Trouble, at now: NIODeadline = .now()) {
+        noted.withLock { $0[trouble.kind] = (trouble, now) }
+    }
+
+    /// Those that count, in the order of their kinds.
+    func current(at now: NIODeadline = .now()) -> [Trouble] {
+        noted.withLock { noted in
+            guard !noted.isEmpty else { return [] }
+            noted = noted.filter { now - $0.value.time < Self.life }
+            return Trouble.Kind.allCases.compactMap { noted[$0]?.trouble }
+        }
+    }
+}
+
+extension Shard {
+    /// Notes the troubles that last without anybody asking for something; every ten seconds.
+    func lookForTroubles() {
+        let troubles = shared.limits.troubles
+        if let number = coordinator.partitionWithoutRoom(since: .seconds(15)) {
+            troubles.note(.groups(number))
+        }
+        if delays.isFull { troubles.note(.delayedMessages) }
+        if let partition = table.all.first(where: \.failsToClean) {
+            troubles.note(.compaction(topic: partition.topic, partition: partition.id))
+        }
+    }
+}
+
+extension BrokerLogLines {
+    static func troubleBegan(_ trouble: Trouble, _ logger: Logger) {
+        logger.warning(
+            "This broker needs attention: \(trouble.what). \(trouble.advice)",
+            metadata: ["message-id": "\(MessageID.troubleBegan)"]
+        )
+    }
+
+    static func troubleEnded(_ trouble: Trouble, _ logger: Logger) {
+        logger.notice("This has not been seen for a minute: \(trouble.what)")
+    }
+}

@@ -1,0 +1,108 @@
+import InterBroker
+import InterBrokerProtocol
+import Metadata
+import Model
+
+/// What a leader has heard of the machines of other daemons: their clocks, and controllers' disks.
+///
+/// A clock is kept as its Unix time less the leader's uptime, in milliseconds: that stays the same
+/// while time passes, and when the leader's own clock is set.
+struct MachineWatch {
+    fileprivate var brokerClocks: [BrokerID: Int64] = [:]
+    fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
+    /// When the other controllers are asked again; nil while they are being asked.
+    fileprivate var nextLook: Duration? = .zero
+}
+
+extension ClusterController {
+    /// The time between two questions to each other controller.
+    private static let machinePause = Duration.seconds(5)
+    /// Clocks that differ by less count as equal; milliseconds.
+    private static let clockTolerance: Int64 = 60_000
+
+    private var uptime: Int64 { Int64(clock.now / Duration.milliseconds(1)) }
+
+    /// A daemon's time as `MachineWatch` keeps it; years that no clock shows would overflow.
+    private func kept(_ time: Int64) -> Int64 { min(max(time, 0), 1 << 50) - uptime }
+
+    /// Notes a broker's clock; one of an older release, which tells none, agrees with this one.
+    func noteClock(_ time: Int64?, of broker: BrokerID) {
+        let time = kept(time ?? clock.unixMilliseconds)
+        leaderState?.machines.brokerClocks[broker] = time
+    }
+
+    /// The clock that more than half of the online brokers have reached; nil if too few were heard.
+    private var brokersClock: Int64? {
+        let online = store.metadata.onlineBrokers
+        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }.sorted(by: >)
+        return heard.dropFirst(online.count / 2).first
+    }
+
+    /// What that clock shows now, in Unix milliseconds; -1 if too few brokers were heard.
+    var brokersMilliseconds: Int64 { brokersClock.map { $0 + uptime } ?? -1 }
+
+    /// Asks the other controllers from time to time how their machines are.
+    func watchMachines() {
+        guard let next = leaderState?.machines.nextLook, clock.now >= next else { return }
+        let others = store.metadata.controllerReplicas.filter { $0.id != configuration.id }
+        guard !others.isEmpty else { return }
+        leaderState?.machines.nextLook = nil
+        startTask { await $0.lookAtMachines(of: others) }
+    }
+
+    private func lookAtMachines(of others: [ControllerReplica]) async {
+        guard let asker = leaderState else { return }
+        for other in others {
+            let request = ControllerDiscoverRequest(wantsCondition: true)
+            let found = await ask(other.id, at: other.address, asker, request)?.condition
+            let machine = found.map {
+                (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
+            }
+            leaderState?.machines.controllers[other.id.rawValue] = machine
+        }
+        let next = clock.now + Self.machinePause
+        leaderState?.machines.nextLook = next
+    }
+
+    /// What is wrong with the disks of controllers, and with the clocks of all daemons.
+    var machineTroubles: [TroubleReport] {
+        guard var watch = leaderState?.machines else { return [] }
+        let own = kept(clock.unixMilliseconds)
+        watch.controllers[configuration.id.rawValue] = (store.disk, own)
+        let (metadata, usual) = (store.metadata, brokersClock ?? own)
+        var troubles: [TroubleReport?] = []
+        for (id, machine) in watch.controllers.sorted(by: { $0.key < $1.key })
+        where metadata.controllerReplicas.contains(where: { $0.id.rawValue == id }) {
+            troubles.append(Self.trouble(of: machine.disk, ofController: id))
+            troubles.append(Self.trouble(ofClock: machine.clock - usual, of: "controller \(id)"))
+        }
+        for broker in metadata.onlineBrokers {
+            let lead = (watch.brokerClocks[broker.id] ?? usual) - usual
+            troubles.append(Self.trouble(ofClock: lead, of: "broker \(broker.id)"))
+        }
+        return troubles.compactMap { $0 }
+    }
+
+    private static func trouble(of disk: ClusterHealth.Disk?, ofController id: Int32)
+        -> TroubleReport?
+    {
+        guard let disk, disk != .roomy else { return nil }
+        return TroubleReport(
+            what: "the disk of controller \(id) is \(disk == .full ? "full" : "nearly full")",
+            advice: "Free room on the disk of its data directory, or enlarge it. When most "
+                + "controllers have none left, topics and brokers cannot change."
+        )
+    }
+
+    /// - Parameter lead: by how many milliseconds the clock is ahead.
+    private static func trouble(ofClock lead: Int64, of daemon: String) -> TroubleReport? {
+        guard abs(lead) > clockTolerance else { return nil }
+        let direction = lead > 0 ? "ahead of" : "behind"
+        return TroubleReport(
+            what:
+                "the clock of \(daemon) is \((abs(lead) + 500) / 1_000) s \(direction) the others",
+            advice: "Compare the machines with timedatectl, and set the wrong one right. Until "
+                + "then delayed messages come too early or too late, and old records may be kept."
+        )
+    }
+}

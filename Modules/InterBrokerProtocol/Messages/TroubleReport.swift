@@ -1,0 +1,32 @@
+/// Something that is wrong with a daemon, in words for an operator.
+public struct TroubleReport: Codable, Equatable, Sendable {
+    /// What is wrong, as a part of a sentence.
+    public var what: String
+    /// What to do about it.
+    public var advice: String
+
+    /// Makes a value from its fields.
+    public init(what: String, advice: String) {
+        self.what = what
+        self.advice = advice
+    }
+}
+
+/// What a controller says of its machine.
+public struct ControllerCondition: Codable, Equatable, Sendable {
+    /// The room on its disk, as the metric `martlet_disk_state` has it.
+    public var diskState: Int8
+    /// Its clock, in Unix milliseconds.
+    public var unixMilliseconds: Int64
+
+    /// Makes a value from its fields.
+    public init(diskState: Int8, unixMilliseconds: Int64) {
+        self.diskState = diskState
+        self.unixMilliseconds = unixMilliseconds
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case diskState = "disk_state"
+        case unixMilliseconds = "unix_ms"
+    }
+}
