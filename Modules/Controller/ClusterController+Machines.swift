@@ -69,7 +69,10 @@ extension ClusterController {
         guard var watch = leaderState?.machines else { return [] }
         let own = kept(clock.unixMilliseconds)
         watch.controllers[configuration.id.rawValue] = (store.disk, own)
-        let (metadata, usual) = (store.metadata, brokersClock ?? own)
+        let metadata = store.metadata
+        var clocks: [Int64] = watch.controllers.values.map { $0.clock }
+        clocks += metadata.onlineBrokers.compactMap { watch.brokerClocks[$0.id] }
+        let usual = Self.usualClock(of: clocks, inDoubt: brokersClock ?? own)
         var troubles: [TroubleReport?] = []
         for (id, machine) in watch.controllers.sorted(by: { $0.key < $1.key })
         where metadata.controllerReplicas.contains(where: { $0.id.rawValue == id }) {
@@ -81,6 +84,12 @@ extension ClusterController {
             troubles.append(Self.trouble(ofClock: lead, of: "broker \(broker.id)"))
         }
         return troubles.compactMap { $0 }
+    }
+
+    /// The clock with which most of these agree.
+    private static func usualClock(of clocks: [Int64], inDoubt first: Int64) -> Int64 {
+        func votes(_ one: Int64) -> Int { clocks.count(where: { abs($0 - one) <= clockTolerance }) }
+        return clocks.reduce(first) { votes($1) > votes($0) ? $1 : $0 }
     }
 
     private static func trouble(of disk: ClusterHealth.Disk?, ofController id: Int32)

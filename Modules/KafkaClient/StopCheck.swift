@@ -16,11 +16,12 @@ extension ClusterDescription {
         topics.flatMap { topic in
             topic.partitions.compactMap { partition -> QuorumAtRisk? in
                 let live = partition.inSync.filter { !partition.offline.contains($0) }
-                let isAtRisk = Self.losesQuorum(
-                    members: partition.replicas,
-                    live: live,
-                    without: broker
-                )
+                // A copy that lags is not in sync, but its vote may be what keeps the leader.
+                let running = partition.replicas.filter { !partition.offline.contains($0) }
+                let voters = partition.leader < 0 ? [live] : [live, running]
+                let isAtRisk = voters.contains {
+                    Self.losesQuorum(members: partition.replicas, live: $0, without: broker)
+                }
                 guard isAtRisk else { return nil }
                 return QuorumAtRisk(
                     partition: PartitionName(topic.name, partition.id),

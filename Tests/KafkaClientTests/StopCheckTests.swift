@@ -59,6 +59,13 @@ import Testing
         #expect(!atRisk([1, 2, 3], [1], without: 1))
     }
 
+    @Test func `a leader and a copy that lags are both needed while the third is away`() {
+        var cluster = self.cluster([([1, 2, 3], [1])])
+        cluster.topics[0].partitions[0].offline = [2]
+        #expect(cluster.partitionsAtRisk(withoutBroker: 1).count == 1)
+        #expect(cluster.partitionsAtRisk(withoutBroker: 3).count == 1)
+    }
+
     @Test func `five copies bear that one is missing, and not that two are`() {
         #expect(!atRisk([1, 2, 3, 4, 5], [1, 2, 3, 4], without: 1))
         #expect(atRisk([1, 2, 3, 4, 5], [1, 2, 3], without: 1))
