@@ -102,6 +102,7 @@ public struct KafkaReader {
     }
 
     /// Reads text that may be null.
+    @inline(never)
     public mutating func readNullableString(flexible: Bool) throws(KafkaCodecError) -> String? {
         guard let length = try readLength(flexible: flexible, isText: true) else { return nil }
         return try readText(length)
@@ -170,6 +171,7 @@ public struct KafkaReader {
     }
 
     /// Reads text.
+    @inline(never)
     public mutating func readString(flexible: Bool) throws(KafkaCodecError) -> String {
         guard let text = try readNullableString(flexible: flexible) else { throw .badLength }
         return text
@@ -198,6 +200,9 @@ public struct KafkaReader {
     }
 
     /// Reads an array that may be null.
+    #if DEBUG
+        @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    #endif
     public mutating func readNullableArray<Element>(
         flexible: Bool,
         _ element: (inout KafkaReader) throws(KafkaCodecError) -> Element
@@ -212,6 +217,9 @@ public struct KafkaReader {
     }
 
     /// Reads an array.
+    #if DEBUG
+        @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    #endif
     public mutating func readArray<Element>(
         flexible: Bool,
         _ element: (inout KafkaReader) throws(KafkaCodecError) -> Element
@@ -241,6 +249,7 @@ public struct KafkaReader {
     }
 
     /// Reads a tag, and gives a reader of just its value.
+    @inline(never)
     public mutating func readTaggedField() throws(KafkaCodecError) -> (
         tag: UInt32, reader: KafkaReader
     ) {
@@ -251,6 +260,7 @@ public struct KafkaReader {
     }
 
     /// Reads over all tagged fields.
+    @inline(never)
     public mutating func skipTaggedFields() throws(KafkaCodecError) {
         for _ in 0..<(try readTagCount()) { _ = try readTaggedField() }
     }

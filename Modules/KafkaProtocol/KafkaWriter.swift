@@ -38,6 +38,7 @@ public struct KafkaWriter {
     ]
 
     /// Writes the code of an error, or 0.
+    @inline(never)
     public mutating func writeError(_ code: Int16) {
         if !Self.usual.contains(where: { $0.rawValue == code }) { hasError = true }
         writeInteger(code)
@@ -55,6 +56,7 @@ public struct KafkaWriter {
     public mutating func writeDouble(_ value: Double) { writeInteger(value.bitPattern) }
 
     /// Writes 16 bytes.
+    @inline(never)
     public mutating func writeUUID(_ value: UniqueID) {
         writeInteger(value.high)
         writeInteger(value.low)
@@ -63,6 +65,7 @@ public struct KafkaWriter {
     // MARK: Variable lengths
 
     /// Writes an unsigned integer of seven bits a byte, low bits first.
+    @inline(never)
     public mutating func writeUnsignedVarint(_ value: UInt32) {
         var rest = value
         while rest >= 0x80 {
@@ -82,6 +85,7 @@ public struct KafkaWriter {
     }
 
     /// Writes text.
+    @inline(never)
     public mutating func writeString(_ value: String, flexible: Bool) {
         if flexible {
             writeUnsignedVarint(UInt32(clamping: value.utf8.count + 1))
@@ -94,6 +98,7 @@ public struct KafkaWriter {
     }
 
     /// Writes text that may be null.
+    @inline(never)
     public mutating func writeNullableString(_ value: String?, flexible: Bool) {
         if let value { return writeString(value, flexible: flexible) }
         if flexible { writeUnsignedVarint(0) } else { writeInteger(Int16(-1)) }
@@ -120,6 +125,9 @@ public struct KafkaWriter {
     }
 
     /// Writes an array.
+    #if DEBUG
+        @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    #endif
     public mutating func writeArray<Element>(
         _ value: [Element],
         flexible: Bool,
@@ -130,6 +138,9 @@ public struct KafkaWriter {
     }
 
     /// Writes an array that may be null.
+    #if DEBUG
+        @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    #endif
     public mutating func writeNullableArray<Element>(
         _ value: [Element]?,
         flexible: Bool,
@@ -149,6 +160,7 @@ public struct KafkaWriter {
     }
 
     /// Writes a tag, the size of its value and the value.
+    @inline(never)
     public mutating func writeTaggedField(_ tag: UInt32, _ body: (inout KafkaWriter) -> Void) {
         var inner = KafkaWriter(capacity: 64)
         body(&inner)
