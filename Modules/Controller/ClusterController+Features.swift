@@ -87,7 +87,8 @@ extension ClusterController {
 
     /// Asks all controllers for their level, and uses the levels that brokers have reported.
     ///
-    /// A broker that is offline and holds no replicas is ignored: it may never come back.
+    /// A broker that is offline is ignored if it holds no replicas or is decommissioned: it may
+    /// never come back.
     private func knownFeatures(_ leaderState: LeaderState) async -> KnownFeatures {
         let metadata = store.metadata
         var daemons: [KnownFeatures.Daemon] = []
@@ -96,7 +97,7 @@ extension ClusterController {
             if broker.isOnline {
                 let level = leaderState.tracker.featureLevel(of: broker.id)
                 daemons.append(KnownFeatures.Daemon(name: name, level: level))
-            } else if !metadata.replicas(on: broker.id).isEmpty {
+            } else if !metadata.isLeaving(broker.id), !metadata.replicas(on: broker.id).isEmpty {
                 daemons.append(KnownFeatures.Daemon(name: name, level: nil))
             }
         }

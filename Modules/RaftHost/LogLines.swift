@@ -206,11 +206,13 @@ enum LogLines {
             entry.last == entry.index
             ? "Entry \(entry.index)" : "Each entry from \(entry.index) to \(entry.last)"
         let identity = replica.log.identity
-        let lost = """
-            there is no other copy: readers get an error there and can go on behind it. To delete \
-            it and all before it: martlet topic trim \(identity.topicName) --partition \
-            \(identity.partition) --before \(entry.nextOffset)
-            """
+        var lost = "there is no other copy: readers get an error there and can go on behind it"
+        if entry.nextOffset > entry.baseOffset, replica.stateMachine.holdsClientRecords {
+            lost += """
+                . To delete it and all before it: martlet topic trim \(identity.topicName) \
+                --partition \(identity.partition) --before \(entry.nextOffset)
+                """
+        }
         let outcome = replica.isOnlyCopy ? lost : "it is fetched from another replica"
         var fields = metadata(replica, replica.isOnlyCopy ? .entryLost : .entryDamaged)
         fields["MARTLET_OFFSET"] = "\(entry.baseOffset)"

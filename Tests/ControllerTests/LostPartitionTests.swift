@@ -8,9 +8,9 @@ import Testing
 /// A partition whose only copy is lost begins again, and never one whose copy may still be used.
 @Suite struct LostPartitionTests {
     /// A cluster of three brokers with a partition of one copy, and the broker of that copy.
-    private func started() async throws -> (World, home: Int32) {
+    private func started(at level: Int = FeatureLevel.newest) async throws -> (World, home: Int32) {
         let world = await World()
-        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        _ = try await world.log.propose(.setFeatureLevel(level))
         for id: Int32 in 1...3 { try await world.register(id, level: FeatureLevel.newest) }
         _ = try await world.createTopic("orders", partitions: 1, replicas: 1)
         try await world.settle { try info(world).replicas[0].isStarted }
@@ -58,6 +58,21 @@ import Testing
         try await world.settle { try info(world).replicas[0].isStarted }
         #expect(try info(world).replicas.count == 1)
         #expect(try info(world).brokers != [BrokerID(home)])
+    }
+
+    @Test func `a broker that is given up does not hold the feature level back`() async throws {
+        let (world, home) = try await started(at: FeatureLevel.emptiedPartitions - 1)
+        for id: Int32 in 1...3 {
+            world.brokers.change(id) { $0.featureLevel = FeatureLevel.newest }
+        }
+        try await world.lose(home)
+        let upgrade = ControllerUpdateFeaturesRequest(
+            level: FeatureLevel.newest,
+            validateOnly: true
+        )
+        #expect(try await world.controller.updateFeatures(upgrade).refusal != nil)
+        _ = try await world.log.propose(.decommissionBroker(BrokerID(home)))
+        #expect(try await world.controller.updateFeatures(upgrade).refusal == nil)
     }
 
     @Test func `a disk that may come back is waited for, and one that is replaced is not`()

@@ -19,6 +19,7 @@ extension Recover {
             print("\(partition) would begin again at offset \(offsets[partition] ?? 0)")
         }
         for topic in Set(partitions.map(\.topic)).sorted() { print(Self.loss(in: topic)) }
+        print("A broker that does not answer may still have a whole copy.")
         print("Copies that are damaged or come back later are deleted.")
         let count = Words.count(partitions.count, "partition")
         guard yes || Terminal.confirm("Give up all records of \(count)?") else {
