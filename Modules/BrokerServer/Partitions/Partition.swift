@@ -396,8 +396,6 @@ extension Partition: StateMachine {
         if let held = delays?.held.added(through: index), !held.isEmpty {
             state.sections[.delays] = { held.encoded() }
         }
-        // Notes name results: those that follow lead from this table to the same table again.
-        if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
         return state.encoded()
     }
 

@@ -55,7 +55,7 @@ public struct FurtherDirectories: Equatable, Sendable {
                 """
                 cannot use \(path), which data_directories names: \(reason). It must belong to the \
                 user of the daemon; under systemd, a path outside /var/lib/martlet also needs \
-                ReadWritePaths=\(path) in a drop-in (systemctl edit brokerd)
+                ReadWritePaths=-\(path) in a drop-in (systemctl edit brokerd)
                 """
             }
         }

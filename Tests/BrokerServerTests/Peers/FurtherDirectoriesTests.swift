@@ -123,7 +123,7 @@ import Testing
         files.fail(.makeDirectory)
         #expect {
             try look(["/other/disk"])
-        } throws: { "\($0)".contains("ReadWritePaths=/other/disk") }
+        } throws: { "\($0)".contains("ReadWritePaths=-/other/disk") }
     }
 
     @Test func `a directory that has failed is left out once, and tried again after that`()
