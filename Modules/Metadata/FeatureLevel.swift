@@ -7,7 +7,7 @@ public enum FeatureLevel {
     /// The first release that knows each level, beginning with level 1; new levels are added at the
     /// end.
     private static let releases = [
-        "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.9.3",
+        "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0",
     ]
 
     /// From this level on, the logs of partitions contain commands: where a segment ends, and which
