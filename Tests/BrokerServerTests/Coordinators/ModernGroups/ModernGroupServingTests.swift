@@ -129,8 +129,8 @@ import Testing
             while true {
                 let answer = try await send(beat, client)
                 try #require(answer.errorCode == 0)
-                if answer.heartbeatIntervalMs == wanted { return }
                 beat.memberEpoch = answer.memberEpoch
+                if answer.heartbeatIntervalMs == wanted { return }
                 try await Task.sleep(for: .milliseconds(2))
             }
         }
