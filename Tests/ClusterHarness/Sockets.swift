@@ -7,16 +7,46 @@ package enum Ports {
     /// Below the kernel's own range, so that no outgoing connection takes a daemon's port while
     /// the daemon is down.
     private static let range: Range<UInt16> = 15_000..<32_000
-    private static let taken = Mutex<Set<UInt16>>([])
+    /// Tests run in several processes at once. Each claims so many ports at a time for itself:
+    /// a port looks free until its daemon has started, and whenever that is down.
+    private static let blockSize: UInt16 = 100
+    /// What is left of the block that was claimed last.
+    private static let unused = Mutex<Range<UInt16>>(0..<0)
 
-    /// A port that is free now and was not handed out before.
+    /// A port that is free now and was not handed out before, here or by another run of tests.
     package static func free() throws -> Int {
-        for _ in 0..<1_000 {
-            let port = UInt16.random(in: range)
-            let isNew = taken.withLock { $0.insert(port).inserted }
-            if isNew, isFree(port) { return Int(port) }
+        try unused.withLock { unused in
+            while true {
+                if unused.isEmpty { unused = try claimBlock() }
+                let port = unused.removeFirst()
+                if isFree(port) { return Int(port) }
+            }
         }
-        throw HarnessError("no free port in \(range)")
+    }
+
+    private static func claimBlock() throws -> Range<UInt16> {
+        let firsts = stride(from: range.lowerBound, to: range.upperBound, by: Int(blockSize))
+        guard let first = firsts.shuffled().first(where: { claim("martlet-ports-\($0)") }) else {
+            throw HarnessError("no free port in \(range)")
+        }
+        return first..<first + blockSize
+    }
+
+    /// Takes a name among the kernel's abstract sockets until this process ends; false if another
+    /// one has it.
+    private static func claim(_ name: String) -> Bool {
+        let socket = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard socket >= 0 else { return false }
+        var address = sockaddr_un()
+        address.sun_family = sa_family_t(AF_UNIX)
+        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: [0] + Array(name.utf8)) }
+        let isTaken = withUnsafePointer(to: &address) {
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                bind(socket, $0, socklen_t(MemoryLayout<sockaddr_un>.size)) == 0
+            }
+        }
+        if !isTaken { close(socket) }
+        return isTaken
     }
 
     private static func isFree(_ port: UInt16) -> Bool {
