@@ -146,22 +146,23 @@ extension FuzzTarget {
         return read(content)
     }
 
-    /// The files of settings of both daemons.
+    /// The files of settings of both daemons; the first byte says whose it is.
+    ///
+    /// The other daemon would only look for a similar name to each key, which takes long.
     static let settings = FuzzTarget("settings") {
         let folder = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
-        return try ["broker1", "controller1"].map { name in
-            Array(try Data(contentsOf: URL(fileURLWithPath: "/\(folder)/configs/\(name).yaml")))
+        return try ["broker1", "controller1"].enumerated().map { number, name in
+            let file = URL(fileURLWithPath: "/\(folder)/configs/\(name).yaml")
+            return [UInt8(number)] + Array(try Data(contentsOf: file))
         }
     } _: { bytes in
-        let text = String(decoding: bytes, as: UTF8.self)
-        var understood = 0
-        if let broker = try? BrokerSettings.parse(text) {
-            understood += 1 + broker.advertised.client.port + broker.dataDirectory.utf8.count
+        let text = String(decoding: bytes.dropFirst(), as: UTF8.self)
+        guard bytes.first?.isMultiple(of: 2) == true else {
+            guard let controller = try? ControllerSettings.parse(text) else { return 0 }
+            return 1 + controller.dataDirectory.utf8.count
         }
-        if let controller = try? ControllerSettings.parse(text) {
-            understood += 1 + controller.dataDirectory.utf8.count
-        }
-        return understood
+        guard let broker = try? BrokerSettings.parse(text) else { return 0 }
+        return 1 + broker.advertised.client.port + broker.dataDirectory.utf8.count
     }
 
     /// What `journalctl -o export` writes, and the history that `martlet why` tells of it.

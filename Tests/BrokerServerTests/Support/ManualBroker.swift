@@ -27,6 +27,9 @@ final class ManualBroker {
     ) throws {
         var random = SystemRandomNumberGenerator()
         var (directories, logs): ([LogDirectory], [GroupLog]) = ([], [])
+        var logOptions = RaftLogOptions()
+        // To fill files of the usual size in memory would take seconds in each test.
+        logOptions.walFileBytes = 4 << 20
         for files in disks {
             if files.kind(of: "/data") == nil { try files.makeDirectory("/data") }
             let (directory, found) = try LogDirectory.open(
@@ -34,7 +37,7 @@ final class ManualBroker {
                 files: files,
                 writer: writer,
                 reader: reader,
-                options: RaftLogOptions(),
+                options: logOptions,
                 besides: directories.first,
                 cluster: TestController.cluster,
                 random: &random
