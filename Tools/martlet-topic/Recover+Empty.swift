@@ -84,6 +84,8 @@ extension Recover {
             """
             Topic '\(topic)' loses these records, the messages that waited there, and how far \
             share groups were. Consumers at other offsets go on where their auto.offset.reset says.
+            Backups, mirrors and others that keep their own offsets skip new records up to where \
+            they were, unless --first-offset is above that.
             """
         }
     }
