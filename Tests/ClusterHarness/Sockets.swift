@@ -7,8 +7,9 @@ package enum Ports {
     /// Below the kernel's own range, so that no outgoing connection takes a daemon's port while
     /// the daemon is down.
     private static let range: Range<UInt16> = 15_000..<32_000
-    /// Tests run in several processes at once. Each claims so many ports at a time for itself:
-    /// a port looks free until its daemon has started, and whenever that is down.
+    /// So many ports a process claims for itself at a time.
+    ///
+    /// Tests run in several processes at once, and a port looks free until its daemon has started.
     private static let blockSize: UInt16 = 100
     /// What is left of the block that was claimed last.
     private static let unused = Mutex<Range<UInt16>>(0..<0)
