@@ -40,10 +40,10 @@ extension GroupStore {
             )
         } catch {
             // The write-ahead log takes them, and what waits for a segment deals with it later.
-            guard let last = segments.last else { throw error }
-            guard error.isOutOfRoom || last.isLogUnreadable(after: error) else { throw error }
+            if error.isOutOfRoom { return nil }
+            guard let last = segments.last, last.isLogUnreadable(after: error) else { throw error }
             // A file that was used before may have bad blocks anywhere.
-            if former == nil, last.isEmpty, !error.isOutOfRoom { try last.emptyLog() }
+            if former == nil, last.isEmpty { try last.emptyLog() }
             return nil
         }
     }

@@ -67,11 +67,13 @@ final class GroupStore: @unchecked Sendable {
     /// checkpoint at the latest.
     private var forgotten: [Segment] = []
     /// What is worthless by now, until the next checkpoint begins.
-    private var former = WorthlessFiles()
+    var former = WorthlessFiles()
     /// All of these, as of the checkpoint that is under way.
-    private var condemned = WorthlessFiles()
+    var condemned = WorthlessFiles()
     /// What no checkpoint needs any more.
     private var released = WorthlessFiles()
+    /// The segments in which the start has found batches that the write-ahead log refers to.
+    var referredSegments: Set<LogIndex> = []
 
     init(
         state: GroupState,
@@ -217,7 +219,7 @@ final class GroupStore: @unchecked Sendable {
             pending = []
             pendingBytes = 0
             former.segments.formUnion(segments.map(\.first))
-            segments = []
+            (segments, referredSegments) = ([], [])
             written = mark.point
             bases.begin(at: mark.point.index, hasBase: false)
         case .prefixTruncated(let point, let hasBase):

@@ -116,7 +116,9 @@ extension LogWriter {
     }
 
     /// Removes the files that lie before a place, where a log has begun for two durable frames.
-    func remove(before place: LogPoint, of store: GroupStore) {
+    ///
+    /// - Parameter leftBehind: the first entries of segments there that the store no longer has.
+    func remove(before place: LogPoint, of store: GroupStore, leftBehind: [LogIndex] = []) {
         let (files, cache, directory) = (files, cache, store.directory)
         let reused = segments.reused
         let identity = store.state.identity
@@ -126,7 +128,8 @@ extension LogWriter {
         let (forgotten, bases) = withSegments {
             let forgotten = store.takeForgotten(before: place)
             for segment in forgotten { segments.forget(segment) }
-            return (forgotten.map(\.first), store.bases.takeForgotten())
+            segments.forget(leftBehind, in: directory)
+            return (forgotten.map(\.first) + leftBehind, store.bases.takeForgotten())
         }
         var steps = forgotten.map { first in
             BackgroundStep { () throws(DiskError) in
@@ -214,7 +217,19 @@ extension LogWriter {
     }
 
     /// Writes a leader's snapshot, so that its record never names a file that is not there.
-    func save(_ install: SnapshotInstall, of store: GroupStore) throws(DiskError) {
+    ///
+    /// - Returns: false if there is no room for it.
+    func save(_ install: SnapshotInstall, of store: GroupStore) throws(DiskError) -> Bool {
+        do throws(DiskError) { try writeFile(of: install, store) } catch {
+            try holdBack(.log, after: error)
+            snapshotBytesWanted = install.snapshot.data.count
+            return false
+        }
+        (snapshotBytesWanted, bytesGivenInVain) = (nil, 0)
+        return true
+    }
+
+    private func writeFile(of install: SnapshotInstall, _ store: GroupStore) throws(DiskError) {
         let cluster = try withSegments { () throws(DiskError) in
             try store.makeDirectory(segments)
             return segments.cluster

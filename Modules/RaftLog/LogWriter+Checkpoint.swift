@@ -81,7 +81,8 @@ extension LogWriter {
         // Whatever may still come goes into the next file. So the next start finds no place where a
         // bad sector could hide a frame.
         if isLast { retireFile() }
-        if current == nil { isLastFileOpen = false }
+        let closesFile = current == nil && isLastFileOpen
+        if closesFile { isLastFileOpen = false }
         let checkpoint = Checkpoint(
             sequence: checkpointSequence,
             replayFrom: WALPosition(
@@ -92,7 +93,7 @@ extension LogWriter {
             groups: saved.groups,
             tombstones: tombstones
         )
-        write(checkpoint, of: living, after: saved.dirty, isLast: isLast)
+        write(checkpoint, of: living, after: saved.dirty, isLast: isLast, closesFile: closesFile)
     }
 
     /// Makes segments durable and writes the checkpoint, on the background thread.
@@ -100,7 +101,8 @@ extension LogWriter {
         _ checkpoint: Checkpoint,
         of living: [GroupStore],
         after dirty: (files: [any OpenFile], directories: [String]),
-        isLast: Bool
+        isLast: Bool,
+        closesFile: Bool
     ) {
         let reads = readsUnderWay()
         var steps = syncs(of: dirty)
@@ -113,7 +115,7 @@ extension LogWriter {
                 } catch {
                     guard error.isOutOfRoom else { throw error }
                     return self.step { writer throws(DiskError) in
-                        try writer.postponeCheckpoint(after: error)
+                        try writer.postponeCheckpoint(after: error, closesFile: closesFile)
                     }
                 }
                 self.step { writer throws(DiskError) in
@@ -171,16 +173,20 @@ extension LogWriter {
     }
 
     /// The checkpoint found no room: the one before it counts, and with it the write-ahead log.
-    private func postponeCheckpoint(after error: DiskError) throws(DiskError) {
+    ///
+    /// - Parameter closesFile: whether it was the first one to point behind the last file. A start
+    ///   that finds such a checkpoint reads no frame of that file.
+    private func postponeCheckpoint(after error: DiskError, closesFile: Bool) throws(DiskError) {
         try holdBack(.checkpoint, after: error)
         // The file that was written first is whole if it was the second one that failed.
         let last = checkpointLast
         if error.path.hasSuffix(last) {
             checkpointLast = Checkpoint.names.first { $0 != last } ?? last
-        } else if current == nil {
-            // The checkpoint before counts, which does not point behind the last file.
+        } else if closesFile {
             isLastFileOpen = true
         }
+        // Not even a deletion can be written before the next try succeeds.
+        if current == nil, !isLastFileOpen, wal.free.isEmpty { _ = try giveRoom(for: 0) }
         giveUpCheckpoint()
     }
 

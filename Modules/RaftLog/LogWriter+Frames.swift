@@ -81,10 +81,12 @@ extension LogWriter {
         shortage.insert(.log)
         if current == nil, isLastFileOpen { current = wal.takeBack() }
         guard let file = current else { return false }
-        let left = bytesLeftAtEnd(of: file, forRecords: backlog.contains(where: \.hasRecords))
+        // Votes and commands have their room, whatever comes behind them.
+        let plain = backlog.prefix { !$0.hasRecords }.count
+        let left = bytesLeftAtEnd(of: file, forRecords: plain == 0)
         references = ReferencedBatches()
-        try fillFrame(left: left)
-        let hasFrame = !frame.isEmpty
+        try fillFrame(left: left, itemsMax: plain == 0 ? .max : plain)
+        let (hasFrame, hasFinished) = (!frame.isEmpty, cursor.item > 0)
         if hasFrame {
             addLazy(left: left)
             frame.add(repeated, bytesMax: left)
@@ -92,7 +94,7 @@ extension LogWriter {
         }
         try applyFrame()
         frame.reset()
-        return hasFrame || backlog.isEmpty
+        return hasFrame || hasFinished || backlog.isEmpty
     }
 
     /// Writes the frame and makes it durable; false when there is no room for it.
@@ -294,8 +296,8 @@ extension LogWriter {
     // MARK: Content
 
     /// Puts as much of the backlog into the frame as fits.
-    private func fillFrame(left: Int) throws(DiskError) {
-        while cursor.item < backlog.count {
+    private func fillFrame(left: Int, itemsMax: Int = .max) throws(DiskError) {
+        while cursor.item < min(backlog.count, itemsMax) {
             if cursor.write == 0, cursor.entry < 0 { admit(&backlog[cursor.item]) }
             guard case .writes(let writes) = backlog[cursor.item].change else {
                 preconditionFailure("what is admitted is writes")
@@ -330,12 +332,7 @@ extension LogWriter {
             part.records.append(contentsOf: write.controls)
             let bytes = part.records.reduce(0) { $0 + FrameBuilder.bytes(of: $1) }
             guard bytes == 0 || frame.bytes(adding: bytes) <= limit else { return false }
-            if let install = write.install {
-                do throws(DiskError) { try save(install, of: store) } catch {
-                    try holdBack(.log, after: error)
-                    return false
-                }
-            }
+            if let install = write.install, try !save(install, of: store) { return false }
             if let base = write.install?.copy?.base { store.bases.next = base }
             for record in part.records { frame.add(record, group: write.group) }
             store.framed(part.records)

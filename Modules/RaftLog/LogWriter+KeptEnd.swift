@@ -49,11 +49,20 @@ extension LogWriter {
         return !wishes.isEmpty
     }
 
-    /// Gives the disk room for a state of so many bytes, from the end of a file; false if not.
+    /// Gives the disk room for a leader's snapshot that has found none; false if not.
     ///
-    /// Others may take the room first, and a file system may want more than the state is long: so
-    /// each further try gives more. But the kept end is not used up where nothing helps.
-    fileprivate func giveRoom(forState bytes: Int) throws(DiskError) -> Bool {
+    /// Everything waits behind it, and the log that it replaces makes room.
+    func giveRoomForSnapshot() throws(DiskError) -> Bool {
+        guard let bytes = snapshotBytesWanted else { return false }
+        snapshotBytesWanted = nil
+        return try giveRoom(for: bytes)
+    }
+
+    /// Gives the disk room for so many bytes, from the end of a file; false if not.
+    ///
+    /// Others may take the room first, and a file system may want more than is written: so each
+    /// further try gives more. But the kept end is not used up where nothing helps.
+    func giveRoom(for bytes: Int) throws(DiskError) -> Bool {
         guard bytesGivenInVain <= options.walKeptBytes / 8 else { return false }
         let count = WALFormat.padded(bytes) + WALFormat.blockBytes + bytesGivenInVain
         if try !wal.shortenFree(by: count), try !shortenLastFile(by: count) { return false }
@@ -63,15 +72,13 @@ extension LogWriter {
     }
 
     private func shortenLastFile(by count: Int) throws(DiskError) -> Bool {
-        guard frame.isEmpty else { return false }
-        if current == nil, isLastFileOpen { current = wal.takeBack() }
-        guard var file = current else { return false }
+        guard frame.isEmpty, var file = current ?? wal.takeBack() else { return false }
+        defer { if current == nil { wal.retire(file) } else { current = file } }
         // The next frame clears the copy of the empty frame, which must stay within the file.
         let used = (secondSeal ?? position) + UInt64(WALFormat.blockBytes)
         // Elections and the deletions themselves are still to come.
         let end = max(used, position + UInt64(max(WALFormat.endBytes, options.walKeptBytes / 8)))
         guard end + UInt64(count) <= file.bytes else { return false }
-        defer { current = file }
         return try wal.shorten(&file, by: count)
     }
 }
@@ -131,7 +138,7 @@ extension LogDirectory {
             }
             let bytes = state().count
             writer.step { [self] writer throws(DiskError) in
-                guard try writer.giveRoom(forState: bytes) else { return completion(result) }
+                guard try writer.giveRoom(for: bytes) else { return completion(result) }
                 saveNeededState(group, after: row, state, completion: completion)
             }
         }

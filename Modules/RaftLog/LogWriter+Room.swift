@@ -39,8 +39,26 @@ extension LogWriter {
         // One that has found no room is due, whether or not it makes files free.
         let isDue = shortage.contains(.checkpoint) || !wal.full.isEmpty
         shortage = []
+        if closing == nil { removeLeftBehind() }
         if isDue { beginCheckpoint() }
         resume()
+    }
+
+    /// Removes segments that lie before their logs and wait for a checkpoint, which may need their
+    /// room: a leader's snapshot has replaced them, or the last process has not got to them.
+    private func removeLeftBehind() {
+        let stores = registry.withLock { Array($0.values) }
+            .sorted { $0.identity.group < $1.identity.group }
+        let found = withSegments { stores.map { $0.takeLeftBehind() } }
+        for (store, firsts) in zip(stores, found) where !firsts.isEmpty {
+            let place = store.state.start
+            let removed: Completion = { result in
+                guard case .success = result else { return }
+                self.remove(before: place, of: store, leftBehind: firsts)
+            }
+            // One damaged frame must not bring the old beginning back: so another one follows it.
+            put(WriteItem(change: .forgetPrefix(store, place), completion: removed))
+        }
     }
 
     /// Takes deletions out of the backlog, as many as fit into a frame of one block.

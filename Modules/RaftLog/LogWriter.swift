@@ -172,8 +172,10 @@ final class LogWriter: @unchecked Sendable {
     let isShort = Atomic(false)
     /// See ``LogDirectory/roomForRecords``.
     let roomForRecords = Atomic(0)
-    /// How many bytes were given up for states since one of them, or a checkpoint, was saved.
+    /// How many bytes were given up since a state, a snapshot or a checkpoint was saved.
     var bytesGivenInVain = 0
+    /// The length of a leader's snapshot that has found no room.
+    var snapshotBytesWanted: Int?
     /// What the frame that is being built refers to.
     var references = ReferencedBatches()
     /// How many bytes frames have referred to since the last checkpoint began.
@@ -275,6 +277,7 @@ final class LogWriter: @unchecked Sendable {
         // Only more room on the disk can help now.
         try writeDeletions()
         if try writeIntoKeptEnd() { return step { $0.resume() } }
+        if try giveRoomForSnapshot() { return step { $0.resume() } }
         closeWithoutRoom()
     }
 

@@ -63,9 +63,15 @@ public struct RaftLogOptions: Sendable {
     /// From so many bytes on what is durable is written to segments.
     var segmentFlushBytes: Int { segmentBacklogBytesMax / 4 }
 
-    /// What the last file of the WAL keeps free for a full disk: 128 KiB for each MiB of a file,
-    /// at most 4 MiB; bytes.
-    var walKeptBytes: Int { min(walFileBytes >> 20, 32) * (128 << 10) }
+    /// What the last file of the WAL keeps free for a full disk; bytes.
+    ///
+    /// Unless it is set, as by tests with small files: 128 KiB for each MiB of a file, at most
+    /// 4 MiB.
+    package var walKeptBytes: Int {
+        get { chosenKeptBytes ?? min(walFileBytes >> 20, 32) * (128 << 10) }
+        set { chosenKeptBytes = newValue }
+    }
+    private var chosenKeptBytes: Int?
 
     /// The longest payload that one entry may have, in bytes: no replica is sent a longer one.
     ///

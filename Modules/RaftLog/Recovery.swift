@@ -282,6 +282,7 @@ struct Recovery {
         let path = "\(root)/partitions/\(folded.state.identity.directoryName)"
         do {
             let store = try believed(folded, path)
+            store.referredSegments = Set(folded.entries.lazy.compactMap(\.segment))
             if folded.state.hasBase {
                 let (start, identity) = (folded.state.start, folded.state.identity)
                 store.recovered(try LogBase.load(before: start, identity, in: path, files))

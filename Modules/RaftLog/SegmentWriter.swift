@@ -101,6 +101,12 @@ final class SegmentWriter {
         dirtySegments.removeAll { $0 === segment }
     }
 
+    /// Does the same for a group's segments that begin with these entries.
+    func forget(_ firsts: [LogIndex], in directory: String) {
+        let found = dirtySegments.filter { firsts.contains($0.first) && $0.directory == directory }
+        for segment in found { forget(segment) }
+    }
+
     /// Takes what must be synced before a checkpoint; the segments' files are let go, so that only
     /// the checkpoint holds them.
     func takeDirty() -> (files: [any OpenFile], directories: [String]) {

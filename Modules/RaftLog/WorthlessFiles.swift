@@ -73,3 +73,20 @@ struct WorthlessFiles {
         untrimmed.remove(first)
     }
 }
+
+extension GroupStore {
+    /// Takes the worthless segments that can go without a checkpoint, once the write-ahead log has
+    /// said again where the log begins; for the writer, while it holds the segments.
+    ///
+    /// No start reads them then, and no new segment will have their names.
+    func takeLeftBehind() -> [LogIndex] {
+        // Behind a later snapshot the beginning is not said again.
+        guard framedSnapshot <= state.start.index else { return [] }
+        let last = min(state.start.index, written.index)
+        let firsts = former.segments.union(condemned.segments).subtracting(referredSegments)
+            .filter { $0 <= last }
+        former.segments.subtract(firsts)
+        condemned.segments.subtract(firsts)
+        return firsts.sorted()
+    }
+}

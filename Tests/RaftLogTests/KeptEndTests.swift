@@ -1,4 +1,5 @@
 import Disk
+import Glibc
 import Model
 import Raft
 import Testing
@@ -86,6 +87,53 @@ import Testing
         try trimAll(try Harness(harness.files, options: Self.options))
     }
 
+    /// Submits a new term; `stored` gets it when it is acknowledged.
+    private func vote(_ log: GroupLog, _ harness: Harness, _ stored: Box<Term>) throws {
+        let (term, commit) = (log.hardState.term + 1, log.hardState.commit)
+        let hard = HardState(term: term, vote: .none, commit: commit)
+        let write = try log.prepare(entries: [], hardState: hard, snapshot: nil)
+        harness.directory.submit([write]) { if case .success = $0 { stored.set(term) } }
+    }
+
+    @Test func `a vote is stored although records behind it find no room`() throws {
+        let (harness, log) = try started()
+        let batch = makeBatch(bytes: 30_000)
+        while harness.directory.roomForRecords > 40_000 { _ = try append(batch, to: log, harness) }
+        let stored = Box<Term>()
+        while harness.directory.roomForRecords > 0 {
+            try vote(log, harness, stored)
+            harness.run()
+        }
+        try vote(log, harness, stored)
+        let term = log.hardState.term
+        try harness.append(log, term: term, [batch])
+        #expect(stored.value == term)
+    }
+
+    @Test(arguments: [false, true])
+    func `no frame is written where half a checkpoint hides it`(givesRoom: Bool) throws {
+        let (harness, log) = try started()
+        let stored = Box<Term>()
+        // The checkpoint has become longer, so no file of the log gets free.
+        while harness.directory.roomForRecords >= Self.options.walKeptBytes / 2 {
+            try vote(log, harness, stored)
+            harness.run()
+        }
+        for _ in 0..<100 where !givesRoom { harness.files.fail(.truncate, code: ENOSPC) }
+        // At some time there is room for one of its files, and not for the other.
+        for _ in 0..<12 {
+            harness.files.setCapacity(harness.files.usedBytes + 40)
+            harness.directory.tryAgain()
+            try vote(log, harness, stored)
+            harness.run()
+            if givesRoom { #expect(stored.value == log.hardState.term) }
+            let crashed = harness.files.copy()
+            crashed.restart(after: .everythingUnsynced)
+            let found = try #require(try Harness(crashed, options: Self.options).groups[1001])
+            #expect(found.hardState.term == stored.value)
+        }
+    }
+
     @Test func `more groups are deleted one by one than free any room`() throws {
         let (harness, log) = try started()
         for group in 1...8 as ClosedRange<UInt64> { try harness.create(2000 + group) }
@@ -112,6 +160,13 @@ import Testing
             #expect(throws: RaftLogError.self) { try saved.value?.get() }
         }
         #expect(used - harness.files.usedBytes <= Self.options.walKeptBytes / 4)
+    }
+
+    @Test func `a large batch for a group without segments waits in the write-ahead log`() throws {
+        let (harness, _) = try started()
+        harness.directory.allowReferences()
+        #expect(try append(makeBatch(bytes: 600_000), to: harness.create(1002), harness))
+        #expect(harness.failure.value == nil)
     }
 
     @Test func `a state waits for room also where its group has no directory yet`() throws {

@@ -38,6 +38,8 @@ final class Scenario: @unchecked Sendable {
     let groupCount: UInt64
     /// How many reads were held to the model.
     private(set) var reads = 0
+    /// Whether writes and removals may wait for ever.
+    private(set) var isDiskFull = false
 
     init(_ harness: Harness, seed: UInt64, groups: UInt64 = 4) {
         self.harness = harness
@@ -77,11 +79,25 @@ final class Scenario: @unchecked Sendable {
         harness.run()
     }
 
+    /// Lets others take all the room on the disk, or give it back.
+    func setDisk(isFull: Bool) {
+        isDiskFull = isFull
+        harness.files.setCapacity(isFull ? harness.files.usedBytes : nil)
+    }
+
+    private func drawAction() -> Int {
+        guard isDiskFull, harness.directory.roomForRecords < 8 << 10, random.below(8) > 0 else {
+            return random.below(50)
+        }
+        // Few records come when there is no room for them: deletions, snapshots and votes do.
+        return [0, 4, 5, 5, 5, 5, 20, 20][random.below(8)]
+    }
+
     private func act() throws {
         let group = RaftGroupID(1001 + random.next() % groupCount)
         guard let history = histories[group], !history.isBusy else { return }
         guard let log = harness.groups[group] else { return create(group) }
-        switch random.below(50) {
+        switch drawAction() {
         case 0: try delete(log)
         case 1...3: saveSnapshot(log)
         case 4: try installSnapshot(log)
@@ -284,7 +300,7 @@ final class Scenario: @unchecked Sendable {
     /// Waits for everything, then holds what each group's log and its files say to the model.
     func checkReads() throws {
         harness.run()
-        guard !harness.files.isCut, harness.failure.value == nil else { return }
+        guard !harness.files.isCut, harness.failure.value == nil, !isDiskFull else { return }
         for group in histories.keys.sorted() {
             guard let log = harness.groups[group], let history = histories[group],
                 !history.isBusy, let state = history.states.last ?? nil

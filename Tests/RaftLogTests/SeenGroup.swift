@@ -143,7 +143,7 @@ extension Scenario {
             }
             if let log { try check(log, history, recovered, comment) }
         }
-        try checkFiles(recovered, comment)
+        if !isDiskFull { try checkFiles(recovered, comment) }
     }
 
     private func check(
@@ -178,8 +178,10 @@ extension Scenario {
         let wal = try recovered.files.list("\(root)/wal")
         #expect(wal.count <= max(2, recovered.options.walFilesMax), "\(comment): \(wal)")
         for name in wal {
-            let bytes = recovered.files.contents(of: "\(root)/wal/\(name)")
-            #expect(bytes?.count == recovered.options.walFileBytes, "\(comment): \(name)")
+            let bytes = recovered.files.contents(of: "\(root)/wal/\(name)")?.count ?? 0
+            // It may have given its end to a full disk.
+            let whole = recovered.options.walFileBytes
+            #expect((whole / 4 * 3...whole).contains(bytes), "\(comment): \(name)")
         }
         for log in recovered.groups.values where log.suspicion == nil {
             let directory = "\(root)/partitions/\(log.identity.directoryName)"

@@ -41,7 +41,7 @@ extension Simulation {
         case .clog: network.cloggedUntil[hosts[place].owner] = now + UInt64(random.below(2_000_000))
         case .disconnect: return disconnect(place)
         case .diskError: return failDisk(place, EIO)
-        case .diskFull: return failDisk(place, ENOSPC)
+        case .diskFull: return fillsDisks ? fillDisk(place) : failDisk(place, ENOSPC)
         case .slowDisk: slowDown(place)
         case .diskLoss: return loseDisk(place)
         case .corruption: return corrupt(place)
@@ -106,6 +106,7 @@ extension Simulation {
                 mix,
                 &random,
                 shards: drawShards(),
+                keepsEndOfLog: fillsDisks,
                 sender: SimulatedSender(self, owner: host.owner),
                 checker: checker,
                 interceptor: Observer(self, of: place),
@@ -191,6 +192,7 @@ extension Simulation {
             isTouched[place] = hosts[place].isRunning
         case .cut(let id): network.mend(id)
         case .slow(let place): hosts[place].slowness = 1
+        case .full(let place): hosts[place].files.setCapacity(nil)
         case .lie(let place): inspect(place)
         }
     }
@@ -295,6 +297,17 @@ extension Simulation {
         let operation = operations[random.below(operations.count)]
         trace.tell(now, hosts[place].name, "disk fault", operation.map { "\($0)" } ?? "any call")
         hosts[place].files.fail(operation, skip: random.below(10), code: code)
+        return true
+    }
+
+    /// Whether a full disk stays so for a while; in other runs single calls find no room.
+    var fillsDisks: Bool { sabotage == nil && seed % 4 == 1 && mix.kinds.contains(.diskFull) }
+
+    private func fillDisk(_ place: Int) -> Bool {
+        guard hosts[place].isRunning else { return false }
+        trace.tell(now, hosts[place].name, "disk full")
+        hosts[place].files.setCapacity(hosts[place].files.usedBytes)
+        last(.full(host: place), 3_000_000)
         return true
     }
 

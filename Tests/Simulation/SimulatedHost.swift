@@ -109,6 +109,7 @@ final class SimulatedHost {
         _ mix: FaultMix,
         _ random: inout SeededRandom,
         shards: ShardMap,
+        keepsEndOfLog: Bool,
         sender: any RaftSender,
         checker: Checker,
         interceptor: any RaftInterceptor,
@@ -124,12 +125,14 @@ final class SimulatedHost {
         self.alarm = alarm
         ledgers = [:]
         var random = random.split()
+        var logOptions = Self.logOptions
+        if keepsEndOfLog { logOptions.walKeptBytes = 64 << 10 }
         let (directory, first) = try LogDirectory.open(
             path: "/data",
             files: files,
             writer: writer,
             reader: reader,
-            options: Self.logOptions,
+            options: logOptions,
             shards: shards,
             cluster: nil,
             random: &random,

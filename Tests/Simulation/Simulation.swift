@@ -37,6 +37,7 @@ public final class Simulation {
         case paused(host: Int)
         case cut(id: Int)
         case slow(host: Int)
+        case full(host: Int)
         case lie(host: Int)
     }
 
@@ -79,6 +80,8 @@ public final class Simulation {
     var catchUps = 0
     /// How often a log was cleaned.
     var cleanedLogs = 0
+    /// Ticks in which a write-ahead log had no room left for records.
+    var fullLogs = 0
     /// Entries that were damaged on some replicas.
     var damagedEntries = DamagedEntries()
     /// Sabotage: answers that do not wait for the disk.
@@ -134,6 +137,7 @@ public final class Simulation {
             rests: rests,
             catchUps: catchUps,
             cleanedLogs: cleanedLogs,
+            fullLogs: fullLogs,
             shardCounts: shardCounts,
             tracedLines: traces?.lineCount ?? 0,
             traceHash: trace.hash,
@@ -330,6 +334,7 @@ public final class Simulation {
         manager.tick()
         // What found no room on a disk waits until it is told to try again, as the daemons do.
         if shard == 0, manager.ticks % 10 == 0 { host.directory?.tryAgain() }
+        if let log = host.directory, log.isShortOfRoom, log.roomForRecords == 0 { fullLogs += 1 }
         rests += manager.restingLeaderCount
         isTouched[place] = true
     }
@@ -396,6 +401,8 @@ public struct SimulationResult: Sendable {
     public let catchUps: Int
     /// How often a log was cleaned.
     public let cleanedLogs: Int
+    /// Ticks in which a write-ahead log had no room left for records.
+    public let fullLogs: Int
     /// How many processes had one event loop, how many had two, and so on.
     public let shardCounts: [Int]
     /// How many lines the replicas have traced; 0 if nobody wanted them.

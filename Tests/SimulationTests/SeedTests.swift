@@ -49,6 +49,7 @@ import Testing
         #expect(results.count { $0.rests > 100 } > results.count / 10, "groups rest for long")
         #expect(results.count { $0.catchUps > 10 } > results.count / 10, "replicas catch up")
         #expect(results.count { $0.cleanedLogs > 3 } > results.count / 10, "logs are cleaned")
+        #expect(results.count { $0.fullLogs > 0 } >= results.count / 100, "logs fill their disks")
         let damaged = results.count { result in
             result.faults.contains { $0.kind == .entryDamage && $0.count > 0 }
         }

@@ -147,6 +147,7 @@ struct Simulate: AsyncParsableCommand {
             of leaders at rest, \(result.catchUps) messages for catching up
             """
         )
+        if result.fullLogs > 0 { print("  \(result.fullLogs) ticks with a full write-ahead log") }
         if result.tracedLines > 0 { print("  \(result.tracedLines) lines traced") }
         if count == 1 {
             print("  what struck: \(Self.text(result.faults.filter { $0.count > 0 }))")
