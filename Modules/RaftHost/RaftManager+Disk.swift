@@ -242,6 +242,11 @@ extension Replica {
     /// and deletions, without which nothing would ever get better.
     public var takesOwnRecords: Bool { !storage.isShort }
 
+    /// Whether the disk is full and the write-ahead log takes only some dozens of small entries.
+    ///
+    /// What is proposed now had better make room: nothing gets past an entry that finds none.
+    public var isLogNearlyFull: Bool { storage.isShort && storage.log.roomForRecords < 256 << 10 }
+
     /// Whether a majority of the voters, of both halves while members change, has room.
     var hasRoomOnMajority: Bool {
         [configuration.voters, configuration.votersOutgoing].allSatisfy { half in

@@ -45,6 +45,7 @@ extension RaftManager {
         )
         tickPostponedStates()
         tickHandovers()
+        tickLines()
         summarizeDamage()
         // Once for all shards: each time costs the writer some writes.
         let unsettled = shard.common.mustSettle(hasSubmitted, shard)

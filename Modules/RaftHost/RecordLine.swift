@@ -1,6 +1,7 @@
 import DequeModule
 import Model
 import NIOCore
+import Raft
 import RaftLog
 
 /// Clients' batches that wait, in their order, until the write-ahead log is sure to take them.
@@ -12,8 +13,8 @@ struct RecordLine {
     fileprivate var waiting: Deque<(group: RaftGroupID, bytes: Int, go: (Bool) -> Void)> = []
     /// How many bytes were let through since it was last known that all of them are written.
     fileprivate var passedBytes = 0
-    /// Whether the log was asked for room and has not answered.
-    fileprivate var isAsking = false
+    /// The tick at which the log was asked for room; nil once it has answered.
+    fileprivate var askedAt: UInt64?
 }
 
 extension Replica {
@@ -55,30 +56,65 @@ extension RaftManager {
     }
 
     fileprivate func askForRoom(in storage: StorageDirectory) {
-        guard !storage.line.isAsking else { return }
-        storage.line.isAsking = true
+        guard storage.line.askedAt == nil else { return }
+        storage.line.askedAt = ticks
         let (bound, loop) = (NIOLoopBound((self, storage), eventLoop: eventLoop), eventLoop)
         // By then the turn has ended, and has submitted what was let through.
         loop.execute {
             let (_, storage) = bound.value
             guard let first = storage.line.waiting.first else {
-                storage.line.isAsking = false
+                storage.line.askedAt = nil
                 return
             }
-            storage.log.makeRoom(for: first.bytes, of: first.group) { hasRoom in
-                loop.execute { bound.value.0.answerLine(of: bound.value.1, hasRoom: hasRoom) }
+            let bytes = first.bytes
+            storage.log.makeRoom(for: bytes, of: first.group) { hasRoom in
+                loop.execute { bound.value.0.answerLine(of: bound.value.1, bytes, hasRoom) }
             }
         }
     }
 
-    private func answerLine(of storage: StorageDirectory, hasRoom: Bool) {
-        storage.line.isAsking = false
+    /// Takes the log's answer whether it has room for so many bytes.
+    private func answerLine(of storage: StorageDirectory, _ bytes: Int, _ hasRoom: Bool) {
+        (storage.line.askedAt, storage.line.passedBytes) = (nil, 0)
         // No batch may get in behind one that is refused: their producer has numbered them.
         if !hasRoom { storage.disk.isShort = true }
-        let first = storage.line.waiting.popFirst()
-        // It may be longer than the share of this shard.
-        storage.line.passedBytes = first?.bytes ?? 0
-        first?.go(hasRoom)
+        // The batch that has asked may have left the line.
+        if let first = storage.line.waiting.first, first.bytes <= bytes {
+            storage.line.waiting.removeFirst()
+            // It may be longer than the share of this shard.
+            storage.line.passedBytes = first.bytes
+            first.go(hasRoom)
+        }
         moveLine(of: storage)
+    }
+
+    /// So many ticks a log may take to answer before its disk is thought to hang: a second.
+    private static let answerTicks: UInt64 = 10
+
+    /// Keeps batches from waiting for ever for a disk that hangs; done at every tick.
+    ///
+    /// A leader finds out that its disk hangs by an entry that only the others store: see
+    /// ``leaveSlowDisk(_:)``. While its batches wait here it has none, so it appends an empty one.
+    func tickLines() {
+        for storage in storages {
+            guard let asked = storage.line.askedAt, ticks >= asked + Self.answerTicks else {
+                continue
+            }
+            let misdirected = storage.line.waiting.filter { !takesProposals($0.group) }
+            storage.line.waiting.removeAll { !takesProposals($0.group) }
+            for batch in storage.line.waiting {
+                guard let replica = table[batch.group], replica.voters.count > 1,
+                    replica.durable >= replica.core.lastIndex
+                else { continue }
+                try? replica.append(Payload.empty)
+                markDirty(replica)
+            }
+            // They need no room to be told that another replica leads.
+            for batch in misdirected { batch.go(true) }
+        }
+    }
+
+    private func takesProposals(_ group: RaftGroupID) -> Bool {
+        table[group]?.acceptsProposals ?? false
     }
 }

@@ -121,6 +121,54 @@ import Testing
         #expect(short.applied == short.log.lastIndex)
     }
 
+    @Test func `a follower on a full disk that has missed a trim takes the leader's state`() throws
+    {
+        let (cluster, leader, replica) = try started(hosts: 3)
+        let late = try #require(cluster.hosts.first { $0 !== leader })
+        cluster.loses = { $0.to == late.node && [.append, .snapshot].contains($0.type) }
+        #expect(trimAll(replica, cluster))
+        #expect(cluster.run { !hasRecords(leader) })
+        fill(late)
+        cluster.loses = { _ in false }
+        #expect(cluster.run { !hasRecords(late) })
+        #expect(cluster.replica(late)?.applied == replica.applied)
+        #expect(late.failure == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `a leader whose batches wait for a disk that hangs hands over to better disks`(
+        areOthersBetter: Bool
+    ) throws {
+        let (cluster, leader, replica) = try started(hosts: 3)
+        for host in cluster.hosts { host.isDiskStuck = host === leader || !areOthersBetter }
+        var outcome: ProposalOutcome?
+        let last = replica.log.lastIndex
+        replica.waitForRoom(for: Self.long.count) { _ in
+            replica.propose(Self.long, .committed) { outcome = $0 }
+        }
+        #expect(cluster.run(ticks: 50) { outcome != nil } == areOthersBetter)
+        #expect(replica.leadership.isLeader != areOthersBetter)
+        guard !areOthersBetter else { return }
+        #expect(replica.log.lastIndex == last + 1)
+        for host in cluster.hosts { host.isDiskStuck = false }
+        #expect(cluster.run { leader.machines[1001]?.texts.count == 2 })
+    }
+
+    @Test func `a log on a full disk says in time that it is nearly full`() throws {
+        let (cluster, host, replica) = try started(hosts: 1)
+        fill(host)
+        replica.propose(Self.long, .committed) { _ in }
+        #expect(cluster.run { !replica.takesOwnRecords })
+        #expect(!replica.isLogNearlyFull)
+        func add() {
+            replica.propose(batch("small"), .committed) { _ in }
+            cluster.settle()
+        }
+        for _ in 0..<500 where !replica.isLogNearlyFull { add() }
+        for _ in 0..<50 { add() }
+        #expect(replica.isLogNearlyFull && replica.applied == replica.log.lastIndex)
+    }
+
     @Test func `a state that the last process has not saved is saved by the next`() throws {
         let (cluster, host, replica) = try started(hosts: 1)
         replica.propose(.endSegment(time: 1)) { _ in }
