@@ -69,10 +69,11 @@ public struct RaftMetadataProposer: MetadataProposer {
             unixMilliseconds: clock.unixMilliseconds,
             for: namesRequester ? Requester.current : nil
         )
+        let isUrgent = command.isUrgentOnFullDisk
         let result = await withCheckedContinuation {
             (continuation: CheckedContinuation<Result<[Effect], ProposalFailure>, Never>) in
             eventLoop.execute {
-                propose(bytes) { continuation.resume(returning: $0) }
+                propose(bytes, isUrgent: isUrgent) { continuation.resume(returning: $0) }
             }
         }
         return try result.get()
@@ -80,11 +81,16 @@ public struct RaftMetadataProposer: MetadataProposer {
 
     private func propose(
         _ bytes: [UInt8],
+        isUrgent: Bool,
         completion: @escaping (Result<[Effect], ProposalFailure>) -> Void
     ) {
         let (manager, stateMachine) = bound.value
         guard let replica = manager.replica(.metadata) else {
             return completion(.failure(.notLeader))
+        }
+        if !isUrgent, replica.isLogNearlyFull, replica.acceptsProposals {
+            let reason = "the disk of the leading controller is full: make room, or delete a topic"
+            return completion(.failure(.refused(reason)))
         }
         guard let batch = BatchPayload(batch: ByteBuffer(bytes: bytes)) else {
             preconditionFailure("a command's record batch is not one")
@@ -151,6 +157,20 @@ public struct RaftMetadataProposer: MetadataProposer {
                 bound.value.manager.transferLeadership(of: .metadata, to: node)
                 continuation.resume()
             }
+        }
+    }
+}
+
+extension MetadataCommand {
+    /// Whether it may take the last room in the controllers' log.
+    ///
+    /// A broker on the same disk makes room when it is told to delete; for that it must be known.
+    fileprivate var isUrgentOnFullDisk: Bool {
+        switch self {
+        case .deleteTopic, .replicasPurged, .setTopicConfigs: true
+        case .registerBroker, .brokerOnline, .brokerOffline: true
+        case .controllersFounded, .placeController, .removeController, .controllersChanged: true
+        default: false
         }
     }
 }
