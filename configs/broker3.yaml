@@ -346,7 +346,7 @@ stop_wait_ms: 60000
 # unit: bytes, KiB, MiB, GiB | default: 64MiB | 1MiB to 1GiB
 wal_file_bytes: 64MiB
 
-# How many of them there are.
+# How many of them there may be; a further one is made only when all others are in use.
 # default: 16 | 2 to 1024
 wal_files: 4
 

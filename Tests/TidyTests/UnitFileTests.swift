@@ -116,6 +116,20 @@ import Testing
         }
     }
 
+    @Test func `the first settings have the defaults that they name`() throws {
+        try withInstalledRoot { root in
+            for name in ["brokerd", "controllerd"] {
+                let file = root.appendingPathComponent("etc/martlet/\(name).yaml")
+                let text = try String(contentsOf: file, encoding: .utf8)
+                let keys = text.matches(of: /default: ([^\s,]+).*\n(\w+): (.*)/)
+                #expect(keys.count > 10)
+                for (_, usual, key, value) in keys.map(\.output) where key != "peer_allow_list" {
+                    #expect(value == usual, "\(key) of \(name)")
+                }
+            }
+        }
+    }
+
     @Test func `settings that exist are left alone`() throws {
         try withInstalledRoot { root in
             let settings = root.appendingPathComponent("etc/martlet/brokerd.yaml")
