@@ -245,4 +245,19 @@ import Testing
         #expect(PlainLogin([0, 0xff, 0, 1]) == nil)
         #expect(PlainLogin([0, 97, 0] + [UInt8](repeating: 97, count: 2_000)) == nil)
     }
+
+    @Test func `another way to write a name does not show whether there is such a user`() {
+        let users = LoginUsers(cluster([("a", [Self.pencil()])]))
+        // The second one begins with the sign for Kelvin.
+        let salts = ["Karl", "\u{212a}arl"].map { users.credential(of: $0, .scramSHA256).salt }
+        #expect(salts[0] == salts[1])
+    }
+
+    @Test func `a name that takes long to compare is not looked up`() throws {
+        let long = String(repeating: "\u{301}\u{316}", count: 500)
+        #expect(PlainLogin(bytes("\0\(long)\0secret")) == nil)
+        #expect(throws: ScramError.self) { try ScramClientFirst(bytes("n,,n=\(long),r=abc")) }
+        let name = String(repeating: "\u{e9}", count: User.nameBytesMax / 2)
+        #expect(try ScramClientFirst(bytes("n,a=\(name),n=\(name),r=abc")).user == name)
+    }
 }

@@ -41,6 +41,12 @@ import Testing
         }
     }
 
+    @Test func `a token that is not ASCII is not taken apart`() throws {
+        #expect(throws: TokenError.malformed("it is not ASCII")) {
+            try rules().judge("a\u{301}\u{316}.e30.AA", at: 1_000)
+        }
+    }
+
     @Test func `a header with a long name is not decoded`() throws {
         // {"a, then 60 times two combining marks with a space between, then ":1}
         let header = "eyJh" + String(repeating: "zIEgzJYg", count: 60) + "IjoxfQ"

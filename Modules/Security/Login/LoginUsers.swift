@@ -71,6 +71,13 @@ public struct LoginUsers: Sendable {
     /// Whether there is such a user.
     public func contains(_ user: String) -> Bool { find(user) != nil }
 
+    /// Whether a stranger's text has no more outside of ASCII than two names can have.
+    ///
+    /// Swift sorts combining marks for each comparison, in a time that grows with their square.
+    static func isQuickToCompare(_ text: some Sequence<UInt8>) -> Bool {
+        text.count { $0 >= 0x80 } <= 2 * User.nameBytesMax
+    }
+
     private func find(_ user: String) -> Int? {
         var (low, high) = (0, users.count)
         while low < high {
@@ -85,7 +92,9 @@ public struct LoginUsers: Sendable {
         let digest = mechanism.digest
         var salt: [UInt8] = []
         while salt.count < form.saltBytes {
-            let name = Array("\(salt.count) \(mechanism.rawValue) \(user)".utf8)
+            // All ways to write the name of a real user give one salt, so they must here, too.
+            var name: [UInt8] = []
+            "\(salt.count) \(mechanism.rawValue) \(user)"._withNFCCodeUnits { name.append($0) }
             salt += DigestAlgorithm.sha512.authenticationCode(of: name, key: secret)
         }
         // No password leads to these keys.

@@ -18,6 +18,7 @@ public struct PlainLogin: Equatable, Sendable {
         guard parts.count == 3, (1...Self.passwordBytesMax).contains(parts[2].count),
             // To act for another user is not supported.
             !parts[1].isEmpty, parts[0].isEmpty || parts[0] == parts[1],
+            LoginUsers.isQuickToCompare(parts[1]),
             let user = String(validating: parts[1], as: UTF8.self),
             let password = String(validating: parts[2], as: UTF8.self)
         else { return nil }

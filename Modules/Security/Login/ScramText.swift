@@ -8,7 +8,9 @@ struct ScramText {
 
     /// Takes a message apart; messages are short, and text.
     init(_ message: [UInt8]) throws(ScramError) {
-        guard message.count <= Self.bytesMax else { throw .malformed("it is too long") }
+        guard message.count <= Self.bytesMax, LoginUsers.isQuickToCompare(message) else {
+            throw .malformed("it is too long")
+        }
         guard let text = String(validating: message, as: UTF8.self),
             text.utf8.allSatisfy({ $0 >= 32 && $0 != 127 })
         else { throw .malformed("it is no text, or has control characters") }

@@ -45,6 +45,8 @@ public struct TokenRules: Equatable, Sendable {
     ///
     /// - Parameter now: the time, in seconds since 1970.
     public func judge(_ token: String, at now: Double) throws(TokenError) -> Holder {
+        // Other text may take a second for each comparison: see `JSONNames`.
+        guard token.utf8.allSatisfy({ $0 < 0x80 }) else { throw .malformed("it is not ASCII") }
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 3 else { throw .malformed("it has no three parts") }
         let header = try Self.decode(Header.self, parts[0], "header")
@@ -61,13 +63,16 @@ public struct TokenRules: Equatable, Sendable {
 
     /// The keys that may have signed a token: the algorithm is the key's, whatever the token says.
     private func candidates(_ header: Header) throws(TokenError) -> [PublicKey] {
-        guard header.alg == "RS256" || header.alg == "ES256" else {
+        // A stranger's texts are compared as bytes, which never takes long.
+        guard ["RS256", "ES256"].contains(where: { $0.utf8.elementsEqual(header.alg.utf8) }) else {
             // It comes to the journal.
             let isName = header.alg.utf8.allSatisfy { (33...126).contains($0) }
             throw .algorithm(isName ? String(header.alg.prefix(32)) : "something else")
         }
         return keys.keys.filter { key in
-            if let name = header.kid, let own = key.name, name != own { return false }
+            if let name = header.kid, let own = key.name, !name.utf8.elementsEqual(own.utf8) {
+                return false
+            }
             switch key.key {
             case .rsa: return header.alg == "RS256"
             case .p256: return header.alg == "ES256"
