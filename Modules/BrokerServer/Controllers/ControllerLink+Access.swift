@@ -21,17 +21,21 @@ public final class LinkAccess: ControllerAccess {
 
     /// Questions that wait for an answer, of one address or for certificates; more are refused.
     private static let askingMax = 1_000
-    /// Questions of each kind that are with the controllers, all shards together.
+    /// Questions of each kind that one address has with the controllers, all shards together.
+    ///
+    /// A quarter as many are left for others, since an answer may take many seconds.
     static let underWayMax = 32
 
     /// Makes the way for one of a broker's shards, which runs on this event loop.
     public init(link: ControllerLink, eventLoop: any EventLoop, shardCount: Int = 1) {
         self.link = link
         self.eventLoop = eventLoop
+        let ofOne = max(4, LinkAccess.underWayMax / shardCount)
         func makeTurns() -> WorkTurns {
             WorkTurns(
                 eventLoop: eventLoop,
-                underWayMax: max(4, LinkAccess.underWayMax / shardCount),
+                underWayMax: ofOne + ofOne / 4,
+                underWayPerAddressMax: ofOne,
                 waitingPerAddressMax: LinkAccess.askingMax
             )
         }

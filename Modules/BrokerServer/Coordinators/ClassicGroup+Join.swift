@@ -40,6 +40,10 @@ extension ClassicGroup {
         if !timeouts.contains(request.sessionTimeout) { return .invalidSessionTimeout }
         // Each is compared with those of all members.
         if request.protocols.count > settings.protocolsMax { return .inconsistentGroupProtocol }
+        // The group's record would cut longer ones off.
+        let names =
+            [request.instanceID ?? "", request.protocolType] + request.protocols.map(\.name)
+        if names.contains(where: { $0.utf8.count > Int16.max }) { return .invalidRequest }
         if !accepts(request) { return .groupMaxSizeReached }
         return supports(request) ? nil : .inconsistentGroupProtocol
     }
@@ -263,28 +267,28 @@ extension ClassicGroup {
         let after = new.metadata(for: protocolName)
         guard protocolType == "consumer" else { return before != after }
         guard let topics = subscribedTopics(after) else { return before != after }
-        return subscribedTopics(before) != topics
+        return subscribedTopics(before).map { Set($0) } != Set(topics)
     }
 }
 
-/// The topics in a consumer's subscription, sorted; nil if the bytes are not one.
+/// The topics in a consumer's subscription; nil if the bytes are not one.
 ///
 /// - Shape: version int16, count int32, then count names with int16 lengths; the rest differs from
 ///   start to start (owned partitions) and does not matter here.
-func subscribedTopics(_ metadata: [UInt8]) -> [[UInt8]]? {
+func subscribedTopics(_ metadata: [UInt8]) -> [ArraySlice<UInt8>]? {
     func number(at position: Int, bytes: Int) -> Int? {
         guard position + bytes <= metadata.count else { return nil }
         return metadata[position..<position + bytes].reduce(0) { $0 << 8 | Int($1) }
     }
     guard let count = number(at: 2, bytes: 4) else { return nil }
-    var topics: [[UInt8]] = []
+    var topics: [ArraySlice<UInt8>] = []
     var position = 6
     while topics.count < count {
         guard let length = number(at: position, bytes: 2) else { return nil }
         position += 2
         guard length <= metadata.count - position else { return nil }
-        topics.append(Array(metadata[position..<position + length]))
+        topics.append(metadata[position..<position + length])
         position += length
     }
-    return topics.sorted { $0.lexicographicallyPrecedes($1) }
+    return topics
 }

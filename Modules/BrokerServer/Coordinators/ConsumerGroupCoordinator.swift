@@ -214,7 +214,8 @@ extension ModernGroupSurroundings {
             },
             assigning: shard.background,
             // A thread of its own: a costly pattern must not hold up long requests.
-            matching: BackgroundWork(name: "patterns", eventLoop: shard.eventLoop)
+            matching: BackgroundWork(name: "patterns", eventLoop: shard.eventLoop),
+            matchingTurns: WorkTurns(eventLoop: shard.eventLoop, underWayMax: 1)
         )
     }
 }

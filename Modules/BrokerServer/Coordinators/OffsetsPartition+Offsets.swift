@@ -171,7 +171,11 @@ extension OffsetsPartition {
                 if !live.group.members.isEmpty { used = live.group.topicsInUse }
             }
             if let group = groups[id], !group.isIdle {
-                guard group.state == .stable, let topics = group.topicsInUse else { continue }
+                // Subscriptions may be long: they are read only if there is anything old.
+                guard group.state == .stable,
+                    !store.expired(id, now: now, retention: retention, besides: []).isEmpty,
+                    let topics = group.topicsInUse
+                else { continue }
                 used = topics
             } else if let group = groups[id],
                 store.groups[id]?.image?.members.isEmpty == false

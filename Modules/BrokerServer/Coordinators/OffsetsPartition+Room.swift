@@ -23,6 +23,8 @@ struct GroupRoom {
     fileprivate static let smallMemberBytes = 1_024
     /// What a partition takes that the coordinator assigns to a member.
     fileprivate static let targetBytes = 32
+    /// What a topic takes that a pattern matches, or in which a share group may have state.
+    static let topicBytes = 64
 }
 
 extension CommittedOffset {
@@ -150,13 +152,13 @@ extension ClassicGroup {
 }
 
 extension ModernGroup {
-    /// What its members take.
+    /// What its members take, with their partitions and topics.
     fileprivate var liveBytes: Int {
-        var count = 0
-        for (id, member) in members {
-            count += id.utf8.count + member.subscription.byteCount
-            count += member.target.count * GroupRoom.targetBytes
+        let topics = patterns.values.reduce(shareTopics.count) {
+            $0 + ($1.matches?.topics.count ?? 0)
         }
+        var count = topics * GroupRoom.topicBytes + targetCount * GroupRoom.targetBytes
+        for (id, member) in members { count += id.utf8.count + member.subscription.byteCount }
         return count
     }
 }
@@ -218,6 +220,14 @@ extension OffsetsPartition {
         var new = old ?? MemberSubscription(clientID: beat.clientID)
         (new.topics, new.pattern) = (beat.topics ?? new.topics, beat.pattern ?? new.pattern)
         return Self.growth(from: old?.byteCount, to: new.byteCount)
+    }
+
+    /// By how much new targets make a group grow: a short name may stand for many partitions.
+    func growth(of group: ModernGroup, by task: AssignmentTask) -> Int {
+        Self.growth(
+            from: group.targetCount * GroupRoom.targetBytes,
+            to: task.partitionCount * GroupRoom.targetBytes
+        )
     }
 
     /// By how much an offset makes a group grow.

@@ -56,17 +56,7 @@ enum OffsetFetchHandler {
         let count = groups.reduce(0) { $0 + $1.topics.reduce(0) { $0 + $1.partitions.count } }
         let access = request.access
         let make: @Sendable () -> OffsetFetchResponse = {
-            var groups = groups
-            if access.isLimited {
-                // Where all offsets of a group are wanted, they come with topics that nobody named.
-                for place in groups.indices {
-                    groups[place].topics.removeAll { topic in
-                        topic.partitions.contains { $0.errorCode == 0 }
-                            && !access.sees(.topic(topic.name))
-                    }
-                }
-            }
-            return OffsetFetchResponse(of: groups, to: body, in: version)
+            OffsetFetchResponse(of: groups.map { $0.seen(by: access) }, to: body, in: version)
         }
         broker.shard.coordinator.answer(count, make) { response in
             broker.longRequests.answer(request, items: count, response)
@@ -77,6 +67,20 @@ enum OffsetFetchHandler {
 // MARK: Refusals
 
 extension OffsetFetchResponse.OffsetFetchResponseGroup {
+    /// The answer without hidden topics, but for those that the client has named and is refused.
+    ///
+    /// Where all offsets of a group are wanted, they come with topics that nobody named.
+    func seen(by access: ClientAccess) -> Self {
+        guard access.isLimited else { return self }
+        let refused = KafkaError.topicAuthorizationFailed.rawValue
+        var visible = self
+        visible.topics.removeAll { topic in
+            topic.partitions.contains { $0.errorCode != refused }
+                && !access.sees(.topic(topic.name))
+        }
+        return visible
+    }
+
     fileprivate init(refusing group: String) {
         self.init()
         groupId = group

@@ -19,8 +19,12 @@ struct AddressQueue<Element> {
     }
 
     /// The oldest element of the address whose turn it is.
-    mutating func popFirst() -> Element? {
-        guard let address = turns.popFirst() else { return nil }
+    mutating func popFirst() -> Element? { popFirst { _ in true }?.element }
+
+    /// The same among some addresses; the others keep their places.
+    mutating func popFirst(where mayGo: (String) -> Bool) -> (address: String, element: Element)? {
+        guard let place = turns.firstIndex(where: mayGo) else { return nil }
+        let address = turns.remove(at: place)
         guard let element = waiting[address]?.popFirst() else {
             preconditionFailure("\(address) has a turn and nothing to do")
         }
@@ -30,7 +34,7 @@ struct AddressQueue<Element> {
             turns.append(address)
         }
         count -= 1
-        return element
+        return (address, element)
     }
 }
 
@@ -55,12 +59,22 @@ final class WorkTurns {
 
     private let eventLoop: any EventLoop
     private let underWayMax: Int
+    private let underWayPerAddressMax: Int
     private let waitingPerAddressMax: Int
     private var waiting = AddressQueue<Waiting>()
     private var underWay = 0
+    private var underWayByAddress: [String: Int] = [:]
     private var isBeginning = false
 
-    init(eventLoop: any EventLoop, underWayMax: Int, waitingPerAddressMax: Int = 20_000) {
+    /// - Parameter underWayPerAddressMax: less than `underWayMax` where work may last long, so that
+    ///   one address leaves places for others.
+    init(
+        eventLoop: any EventLoop,
+        underWayMax: Int,
+        underWayPerAddressMax: Int = .max,
+        waitingPerAddressMax: Int = 20_000
+    ) {
+        self.underWayPerAddressMax = underWayPerAddressMax
         self.eventLoop = eventLoop
         self.underWayMax = underWayMax
         self.waitingPerAddressMax = waitingPerAddressMax
@@ -88,16 +102,25 @@ final class WorkTurns {
         guard !isBeginning else { return }
         isBeginning = true
         defer { isBeginning = false }
-        while underWay < underWayMax, let next = waiting.popFirst() {
+        while underWay < underWayMax, let (address, next) = popNext() {
             guard eventLoop.now < next.end else {
                 next.refused()
                 continue
             }
             underWay += 1
-            next.work {
-                self.underWay -= 1
-                self.beginNext()
-            }
+            underWayByAddress[address, default: 0] += 1
+            next.work { self.endWork(for: address) }
         }
+    }
+
+    private func popNext() -> (address: String, element: Waiting)? {
+        waiting.popFirst { underWayByAddress[$0, default: 0] < underWayPerAddressMax }
+    }
+
+    private func endWork(for address: String) {
+        underWay -= 1
+        underWayByAddress[address, default: 1] -= 1
+        if underWayByAddress[address] == 0 { underWayByAddress[address] = nil }
+        beginNext()
     }
 }

@@ -40,11 +40,12 @@ enum ShareOffsetHandlers {
 
     private static func summary(
         of group: String,
+        listsTopics: Bool,
         _ broker: Broker,
         then: @escaping (Result<ShareGroupSummary, KafkaError>) -> Void
     ) {
         broker.ask(broker.shard(coordinating: group)) { broker, answer in
-            answer(broker.shard.coordinator.shareGroup(group))
+            answer(broker.shard.coordinator.shareGroup(group, listsTopics: listsTopics))
         } then: {
             then($0)
         }
@@ -104,7 +105,7 @@ extension ShareOffsetHandlers {
                 end([], error, nil)
                 continue
             }
-            summary(of: asked.groupId, broker) { summary in
+            summary(of: asked.groupId, listsTopics: asked.topics == nil, broker) { summary in
                 switch wanted(asked, summary, request) {
                 case .failure(let error): end([], error, nil)
                 case .success(let topics):
@@ -294,7 +295,7 @@ extension ShareOffsetHandlers {
                 if let error { return refuse(error) }
                 request.answer { response.write(to: &$0, version: request.version) }
             }
-            summary(of: group, broker) { summary in
+            summary(of: group, listsTopics: false, broker) { summary in
                 // Fetches can leave offsets under a name that the coordinator does not know.
                 let isUnknown = summary == .failure(.groupIDNotFound)
                 if case .failure(let error) = summary, !isUnknown { return finish(error) }

@@ -1,4 +1,5 @@
 import Model
+import NIOEmbedded
 import Testing
 
 @testable import BrokerServer
@@ -141,5 +142,51 @@ import Testing
         #expect(join("other", bytes: 1, driver)?.generation == 1)
         #expect(join("new", bytes: 1, driver)?.error == .groupMaxSizeReached && refused == ["new"])
         #expect(join("old", bytes: 1, driver)?.generation == 1)
+    }
+
+    @Test(arguments: [ModernGroupKind.consumer, .share])
+    func `partitions are assigned only when there is room for them`(kind: ModernGroupKind) {
+        let driver = ModernGroupDriver(partitions: 2_000) { $0.partitionBytesMax = Self.limit / 2 }
+        #expect(driver.error(ModernGroupDriver.joining("a"), kind) == nil)
+        #expect(driver.group?.targetCount == 0)
+        driver.world.topics.set("t", partitions: 100)
+        driver.wait(milliseconds: 10_000)
+        #expect(driver.group?.members["a"]?.target.count == 100)
+    }
+
+    @Test func `the topics that patterns match take room`() {
+        let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
+        for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }
+        let errors = (0..<6).map { number -> KafkaError? in
+            var beat = ModernGroupDriver.joining("m\(number)", topics: [])
+            beat.pattern = "t.*|\(number)"
+            driver.wait(milliseconds: 1_000)
+            return driver.error(beat)
+        }
+        #expect(errors[0] == nil && errors[5] == .groupMaxSizeReached)
+    }
+
+    @Test func `a pattern waits for the turn of its client's address`() {
+        let driver = ModernGroupDriver()
+        let turns = WorkTurns(eventLoop: EmbeddedEventLoop(), underWayMax: 1)
+        driver.table.surroundings.matchingTurns = turns
+        var end = {}
+        turns.run(for: "other", { end = $0 }, refused: {})
+        var beat = ModernGroupDriver.joining("a", topics: [])
+        beat.pattern = "t.*"
+        driver.send(beat)
+        #expect(driver.group?.knowsTopicsInUse == false)
+        let done = end
+        done()
+        #expect(driver.group?.topicsInUse == ["t"])
+    }
+
+    @Test func `names that a group's record cannot hold are refused`() {
+        var classic = ClassicGroupDriver()
+        let request = classic.request(instance: String(repeating: "i", count: 1 << 15))
+        let answer = Answer<JoinAnswer>()
+        let driver = start()
+        driver.table.join("g", request) { answer.value = $0 }
+        #expect(answer.value?.error == .invalidRequest)
     }
 }

@@ -31,6 +31,25 @@ import Testing
         #expect(begun == [0, 1, 5] && refused == [4, 2, 3])
     }
 
+    @Test func `one address leaves places for others`() {
+        let loop = EmbeddedEventLoop()
+        let turns = WorkTurns(eventLoop: loop, underWayMax: 3, underWayPerAddressMax: 2)
+        var (begun, ends): ([Int], [() -> Void]) = ([], [])
+        for (number, address) in ["a", "a", "a", "b", "c"].enumerated() {
+            turns.run(for: address) { done in
+                begun.append(number)
+                ends.append(done)
+            } refused: {
+            }
+        }
+        #expect(begun == [0, 1, 3])
+        for place in [2, 0] {
+            let end = ends[place]
+            end()
+        }
+        #expect(begun == [0, 1, 3, 4, 2])
+    }
+
     @Test func `searches by time wait for their turns, and other offsets do not`() throws {
         let manual = try ManualBroker()
         manual.createTopic("t")

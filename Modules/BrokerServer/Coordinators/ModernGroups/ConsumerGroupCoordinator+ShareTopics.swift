@@ -11,10 +11,17 @@ struct ShareGroupSummary: Equatable, Sendable {
 
 extension ConsumerGroupCoordinator {
     /// What is known of a share group; `groupIDNotFound` if there is none of this name.
-    func shareGroup(_ id: String) -> Result<ShareGroupSummary, KafkaError> {
+    ///
+    /// - Parameter listsTopics: false if nobody needs them; there may be thousands.
+    func shareGroup(
+        _ id: String,
+        listsTopics: Bool = true
+    ) -> Result<ShareGroupSummary, KafkaError> {
         modernGroup(id, .share).map { group in
             let catalog = topics
-            let known = group.shareTopics.map(\.id).filter { catalog.groupTopic($0) != nil }
+            let known = (listsTopics ? group.shareTopics : []).map(\.id).filter {
+                catalog.groupTopic($0) != nil
+            }
             return ShareGroupSummary(isEmpty: group.members.isEmpty, topics: known)
         }
     }
@@ -90,6 +97,10 @@ extension OffsetsPartition {
         completion: @escaping (KafkaError?) -> Void
     ) {
         if let error = unavailable(for: id) { return completion(error) }
+        let new = Set(adding).subtracting(modern[id]?.group.shareTopics.map(\.id) ?? [])
+        guard takeRoom(new.count * GroupRoom.topicBytes, of: .members, for: id) else {
+            return completion(.groupMaxSizeReached)
+        }
         if modern[id] == nil, !adding.isEmpty, !hasOffsetsOrClassicGroup(id) {
             guard hasRoomForGroup(id, of: .share) else {
                 return completion(.groupMaxSizeReached)

@@ -20,6 +20,8 @@ struct AssignmentPlanning: Sendable {
     var version: MetadataVersion?
     /// By then every member that lives has heard of the newest targets.
     var handOverEnd = NIODeadline.distantPast
+    /// For how many partitions the group has got room; it keeps that while members come and go.
+    var partitionCount = 0
 }
 
 /// A pattern that members of a group subscribe with.
@@ -51,6 +53,9 @@ struct AssignmentTask: Sendable {
     let members: [String: ModernMember]
     let patterns: [String: [String]]
     let topics: [GroupTopic]
+
+    /// How many partitions its topics have.
+    var partitionCount: Int { topics.reduce(0) { $0 + Int($1.partitionCount) } }
 
     /// Roughly how many things have to be looked at.
     var size: Int {
@@ -107,6 +112,11 @@ extension ModernGroup {
         return 2 * wishes.count { $0 == .range } > wishes.count ? .range : .uniform
     }
 
+    /// How many partitions the targets have, or are about to have.
+    var targetCount: Int {
+        max(planning.partitionCount, members.values.reduce(0) { $0 + $1.target.count })
+    }
+
     /// When `expire` or `beginAssignment` has something to do.
     var wakeAt: NIODeadline {
         let isWanted = planning.isDue && !planning.isUnderWay && !members.isEmpty
@@ -140,11 +150,18 @@ extension ModernGroup {
         )
     }
 
+    /// Gives up what `beginAssignment` has begun, and lets it begin again later.
+    mutating func postponeAssignment(until time: NIODeadline) {
+        (planning.isDue, planning.isUnderWay) = (true, false)
+        (planning.notBefore, planning.notBeforeAfterLeave) = (time, time)
+    }
+
     /// Takes new targets; members that have joined meanwhile get theirs with the next ones.
     mutating func finishAssignment(_ outcome: AssignmentTask.Outcome, _ context: GroupContext) {
         planning.isUnderWay = false
         // All members have left meanwhile.
         guard outcome.epoch >= stamp.epoch, !members.isEmpty else { return }
+        planning.partitionCount = outcome.targets.values.reduce(0) { $0 + $1.count }
         let changed = members.filter { $1.target != outcome.targets[$1.number] ?? [] }
         guard outcome.epoch > stamp.epoch || !changed.isEmpty else { return }
         stamp.timestamp = context.now.unixMilliseconds

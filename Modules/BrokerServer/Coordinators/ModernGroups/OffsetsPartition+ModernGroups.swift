@@ -15,6 +15,8 @@ struct ModernGroupSurroundings {
     var assigning: BackgroundWork?
     /// What compares patterns with topics; without it that is done here.
     var matching: BackgroundWork?
+    /// Lets the addresses of clients take turns at that.
+    var matchingTurns: WorkTurns?
 }
 
 /// A `ModernGroup` that is coordinated here, and what is under way for it.
@@ -214,6 +216,9 @@ extension OffsetsPartition {
 // MARK: Time, targets and patterns
 
 extension OffsetsPartition {
+    /// How long targets and patterns wait for which there is no room.
+    private static let pauseWithoutRoom = TimeAmount.seconds(10)
+
     /// Lets time pass for every group that has something due.
     func tickModernGroups(_ now: CoordinatorTime) {
         guard modernWakeAt <= now.uptime else { return }
@@ -227,9 +232,13 @@ extension OffsetsPartition {
     /// Compares patterns and computes targets, as far as that is due.
     private func advance(_ live: LiveModernGroup, _ context: GroupContext) {
         if !live.isMatching, let pattern = live.group.patternToMatch(context) {
-            match(pattern, of: live, context)
+            awaitTurn(for: pattern, of: live)
         }
         guard let task = live.group.beginAssignment(context) else { return }
+        guard takeRoom(growth(of: live.group, by: task), of: .members, for: live.group.id) else {
+            return live.group.postponeAssignment(until: context.now.uptime + Self.pauseWithoutRoom)
+        }
+        live.group.planning.partitionCount = task.partitionCount
         let thread = task.size > settings.assignmentSizeMax ? surroundings.assigning : nil
         let compute: @Sendable () -> AssignmentTask.Outcome = { task.run() }
         work(for: live, on: thread, context, compute) { [metrics] group, outcome, context in
@@ -239,8 +248,29 @@ extension OffsetsPartition {
         }
     }
 
-    private func match(_ pattern: String, of live: LiveModernGroup, _ context: GroupContext) {
+    /// Has a pattern compared when its turn comes; if that is too late, a heartbeat asks again.
+    private func awaitTurn(for pattern: String, of live: LiveModernGroup) {
         live.isMatching = true
+        guard let turns = surroundings.matchingTurns else { return match(pattern, of: live) {} }
+        let member = live.group.members.values.first { $0.subscription.pattern == pattern }
+        turns.run(for: member?.subscription.clientHost ?? "") { [weak self] done in
+            guard let self, self.modern[live.group.id] === live else { return done() }
+            self.match(pattern, of: live, ended: done)
+        } refused: {
+            live.isMatching = false
+        }
+    }
+
+    private func match(_ pattern: String, of live: LiveModernGroup, ended: @escaping () -> Void) {
+        let context = context(of: live.group.id, live.group.kind)
+        // Nobody knows yet how many topics it will be: they count from the next count on.
+        guard let known = live.group.patterns[pattern],
+            known.matches != nil || takeRoom(GroupRoom.topicBytes, of: .members, for: live.group.id)
+        else {
+            live.group.patterns[pattern]?.notBefore = context.now.uptime + Self.pauseWithoutRoom
+            live.isMatching = false
+            return ended()
+        }
         let (topics, version) = (context.topics, context.topics.version)
         let time = Duration.nanoseconds(settings.patternTimeMax.nanoseconds)
         let compare: @Sendable () -> Result<[String], PatternError> = {
@@ -254,19 +284,28 @@ extension OffsetsPartition {
         work(for: live, on: surroundings.matching, context, compare) { group, result, context in
             live.isMatching = false
             group.finishMatching(pattern, result, in: version, context.now)
+        } ended: {
+            ended()
         }
     }
 
     /// Makes something on a thread, or here without one, and has the group take it.
+    ///
+    /// - Parameter ended: called last, also if the group is gone by then.
     private func work<Value: Sendable>(
         for live: LiveModernGroup,
         on thread: BackgroundWork?,
         _ context: GroupContext,
         _ make: @escaping @Sendable () -> Value,
-        then take: @escaping (inout ModernGroup, Value, GroupContext) -> Void
+        then take: @escaping (inout ModernGroup, Value, GroupContext) -> Void,
+        ended: @escaping () -> Void = {}
     ) {
-        guard let thread else { return take(&live.group, make(), context) }
+        guard let thread else {
+            take(&live.group, make(), context)
+            return ended()
+        }
         thread.make(make) { [weak self] value in
+            defer { ended() }
             guard let self, self.modern[live.group.id] === live else { return }
             self.change(live) { take(&$0, value, $1) }
         }
