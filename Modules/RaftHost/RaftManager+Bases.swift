@@ -1,5 +1,5 @@
 import DequeModule
-import Model
+public import Model
 import NIOCore
 import Raft
 import RaftLog
@@ -170,6 +170,8 @@ extension RaftManager {
         guard let mark = answer.chain, fetch.mark ?? mark == mark else {
             return replica.endBaseFetch()
         }
+        let needed = min(replica.stateMachine.cleanedEndNeeded, replica.log.learntEndOffset)
+        guard fetch.snapshot != nil || learntEnd >= needed else { return replica.endBaseFetch() }
         if fetch.keepsSound {
             // It may lack deletions of what is here, or have what was deleted here.
             guard learntEnd >= copy.end else { return replica.endBaseFetch(pause: 0) }
@@ -313,6 +315,14 @@ extension RaftManager {
 }
 
 extension Replica {
+    /// Up to where a cleaner has judged every record here; nil if that is not certain.
+    ///
+    /// See ``StateMachine/cleanedEndNeeded`` for how it stays so.
+    public var cleanedEndOffset: Offset? {
+        guard log.hasCleanedRecords, log.baseDamage == nil, baseFetch == nil else { return nil }
+        return log.learntEndOffset
+    }
+
     /// Forgets what was being fetched, whatever has become of it.
     ///
     /// - Parameter pause: so many ticks go by before damage is seen to again.

@@ -14,6 +14,11 @@ public protocol StateMachine: AnyObject {
     /// Whether clients write the group's entries: none are taken while the disk is full.
     var holdsClientRecords: Bool { get }
 
+    /// Up to where the state may rely on what cleaning has removed here.
+    ///
+    /// Damaged records are not replaced by those of a replica that has cleaned less than that.
+    var cleanedEndNeeded: Offset { get }
+
     /// Takes a committed entry that was found on disk at start.
     ///
     /// `bytes` holds the batch's header, or all of the payload if `wantsPayloadAtRecovery`, and
@@ -100,6 +105,9 @@ extension StateMachine {
 
     /// No entry is read again.
     public var firstNeededEntry: LogIndex? { nil }
+
+    /// Whatever cleaning has removed may come back.
+    public var cleanedEndNeeded: Offset { 0 }
 
     /// Whoever proposes without tickets waits for none.
     public func proposalEnded(_ ticket: ProposalTicket, _ outcome: ProposalOutcome) {}

@@ -277,6 +277,25 @@ import Testing
         #expect(try offsets(cluster, leader) == left + Array(40..<50))
     }
 
+    @Test func `what the state relies on being cleaned away does not come back`() throws {
+        let (cluster, leader) = try started()
+        #expect(cluster.replica(leader)?.cleanedEndOffset == 40)
+        let path = try #require(
+            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("entries") }
+        )
+        try leader.files.remove(path)
+        cluster.kill(leader)
+        try cluster.start(leader)
+        leader.machines[1001]?.cleanedEndNeeded = 20
+        let replica = try #require(cluster.replica(leader))
+        #expect(!cluster.run(ticks: 500) { !replica.lacksEntries })
+        for host in cluster.hosts.prefix(3) where host !== leader {
+            #expect(try clean(cluster, host) != nil)
+        }
+        #expect(cluster.run(ticks: 1_000) { !replica.lacksEntries })
+        #expect(try offsets(cluster, leader) == Self.left)
+    }
+
     @Test(arguments: ["log", "entries"])
     func `damaged records come from another replica`(ending: String) throws {
         let (cluster, leader) = try started()

@@ -325,6 +325,7 @@ final class RecordingStateMachine: StateMachine {
     var endsOldSegments = false
     var firstOffset: Offset = 0
     var firstNeededEntry: LogIndex?
+    var cleanedEndNeeded: Offset = 0
     var holdsClientRecords = true
     private(set) var applied: [(index: LogIndex, offset: Offset, text: String)] = []
     private(set) var appended: [LogIndex] = []

@@ -36,6 +36,8 @@ final class PendingFetch: WaitingFetch {
     private var coldBytes = 0
     /// The place of the first partition with data, if these are only on disk.
     private var coldFirst: Int?
+    /// When it began to read committed records from disk.
+    private var coldStart = NIODeadline.distantFuture
 
     init(
         _ broker: Broker,
@@ -88,7 +90,10 @@ final class PendingFetch: WaitingFetch {
                 if !mayPark, !isHurried { items[place].error = error }
             }
         }
-        if mustRead { return readCold(from: 0, bytesMax: bytesMax) }
+        if mustRead {
+            if limits.readsCommitted { coldStart = .now() }
+            return readCold(from: 0, bytesMax: bytesMax)
+        }
         guard mayPark, !mustAnswer, bytes < min(limits.bytesMin, bytesMax) else { return answer() }
         park(bytesFound: bytes)
     }
@@ -127,6 +132,11 @@ final class PendingFetch: WaitingFetch {
     private func answer() {
         for (place, partition) in partitions.enumerated() {
             guard let partition else { continue }
+            if partition.abortedGone.since >= coldStart {
+                // The client gets nothing, and asks again.
+                bytes -= items[place].bytes
+                items[place].clear()
+            }
             bytes -= items[place].finish(with: partition, readsCommitted: limits.readsCommitted)
             partition.traffic.bytesOut &+= Int64(items[place].bytes)
         }

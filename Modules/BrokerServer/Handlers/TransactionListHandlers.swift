@@ -110,7 +110,7 @@ enum TransactionListHandlers {
         let names = Dictionary(
             uniqueKeysWithValues: TransactionState.allCases.map { ($0.name, $0) }
         )
-        let states = request.stateFilters.compactMap { names[$0] }
+        let states = Set(request.stateFilters.compactMap { names[$0] })
         response.unknownStateFilters = request.stateFilters.filter { names[$0] == nil }
         let producers = Set(request.producerIdFilters)
         let isTimed = request.durationFilter >= 0

@@ -1,5 +1,6 @@
 import Compaction
-import Model
+public import Model
+import NIOCore
 import Raft
 import RaftHost
 import RaftLog
@@ -48,6 +49,17 @@ extension Partition {
         cleaning.noteSegments = (history.open.end, before &+ history.open.bytes)
     }
 
+    /// Forgets old aborted transactions of which cleaning has left no record; called once a second.
+    func forgetCleanedTransactions(keeping kept: Int = TransactionHistory.abortedKept) {
+        guard producers.transactions.aborted.count > kept, let end = replica?.cleanedEndOffset,
+            producers.forgetAborted(before: end, keeping: kept)
+        else { return }
+        if end != abortedGone.end { abortedGone = (end, .now()) }
+    }
+
+    /// Nobody could tell aborted records from others before it.
+    public var cleanedEndNeeded: Offset { producers.transactions.forgottenEnd }
+
     /// Where a log without new records is cleaned again, since it has more notes than records.
     private func endBehindNotes(in replica: Replica) -> Offset? {
         let (offset, bytes) = cleaning.noteSegments
@@ -74,12 +86,14 @@ extension Partition {
             cleaning.dueSince = nil
             return nil
         }
+        // Aborted transactions may fill their list long before their bytes are worth a cleaning.
+        let isCrowded = producers.transactions.isCrowded(from: replica.log.learntEndOffset)
         guard
             let end = compaction.end(
                 of: history,
                 cleaned: replica.log.entriesStartOffset,
                 learnt: replica.log.learntEndOffset,
-                goal: cleaning.goal,
+                goal: isCrowded ? highWatermark : cleaning.goal,
                 stable: lastStableOffset,
                 bytesLeft: replica.log.cleanedBytes,
                 now: now

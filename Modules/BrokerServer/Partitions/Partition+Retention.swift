@@ -63,6 +63,7 @@ extension Partition {
     @discardableResult
     func tend(now: Int64) -> Bool {
         recentRejections.forgetIfOld()
+        forgetCleanedTransactions()
         guard isConfirmedLeader, !isTending else { return false }
         if history.open.bytes > 0, openNoticed == nil { openNoticed = now }
         let noticed = openNoticed ?? now

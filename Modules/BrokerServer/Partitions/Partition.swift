@@ -95,6 +95,10 @@ public final class Partition {
     /// When this replica cleans its log; nil unless the topic is compacted.
     var compaction: CompactionRules?
     var cleaning = CleaningNotes()
+    /// Before which offset aborted transactions may be forgotten as cleaned away, and since when.
+    ///
+    /// A read from disk that began earlier may have found their records, and has to be repeated.
+    var abortedGone: (end: Offset, since: NIODeadline) = (0, .distantPast)
     /// Since when the open segment is known to have records; Unix milliseconds.
     var openNoticed: Int64?
     /// Whether a command of this leader is on its way into the log.

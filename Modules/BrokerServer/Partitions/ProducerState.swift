@@ -72,7 +72,7 @@ public struct ProducerState: Sendable {
         case outsideTransaction
         /// It is the next one, but the first of a transaction: the coordinator has to confirm that.
         case unconfirmed
-        /// Nothing is known of its producer, and earlier batches may still come: after this one
+        /// No batch of its producer is known, and earlier ones may still come: after this one
         /// they could never be taken (KAFKA-15591).
         case mayOvertake
     }
@@ -162,8 +162,8 @@ public struct ProducerState: Sendable {
     /// - Parameters:
     ///   - startsAtZero: whether the producer begins each transaction with sequence 0 and a new
     ///     epoch: then no other may be the first one that is known of it.
-    ///   - isOldest: whether the producer has no earlier batch to send; asked only if it is not
-    ///     known and does not begin with sequence 0.
+    ///   - isOldest: whether the producer has no earlier batch to send; asked only if no batch
+    ///     of it is known and it does not begin with sequence 0.
     public func check(
         _ batch: ProducerBatch,
         startsAtZero: Bool = false,
@@ -194,7 +194,11 @@ public struct ProducerState: Sendable {
         if batch.epoch < standing.epoch { return .epochFenced }
         let isNewer = batch.epoch > standing.epoch
         let expected = isNewer ? 0 : ProducerBatch.add(standing.lastSequence, 1)
-        if batch.firstSequence != expected {
+        if batch.firstSequence > 0, !isNewer, standing.lastSequence < 0, !startsAtZero {
+            // A marker says nothing of sequence numbers: the batches before it may have gone to a
+            // deleted topic of the same name, or may be forgotten.
+            guard isOldest() else { return .mayOvertake }
+        } else if batch.firstSequence != expected {
             guard !isInFlight, let known, known.index < lostIndex else { return .outOfOrder }
             // What is missing before it may be what was lost; what is older was here already.
             let last = Int64(standing.lastSequence)
@@ -383,6 +387,11 @@ extension ProducerState {
 
     /// Learns that the log begins at an offset now.
     mutating func trim(before start: Offset) { transactions.trim(before: start) }
+
+    /// Learns that no aborted record is left before an offset; as in `TransactionHistory`.
+    mutating func forgetAborted(before end: Offset, keeping kept: Int) -> Bool {
+        transactions.forgetAborted(before: end, keeping: kept)
+    }
 
     /// Forgets a tenth of the producers at once, so that the search for them is paid rarely.
     private mutating func forgetOldest() {

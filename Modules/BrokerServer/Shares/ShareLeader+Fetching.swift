@@ -53,6 +53,7 @@ extension ShareLeader {
             return end(ShareFind())
         }
         reading.insert(group)
+        let gone = partition.abortedGone
         partition.readForShares(
             from: next.offset,
             count: min(next.count, wish.recordsMax),
@@ -61,6 +62,8 @@ extension ShareLeader {
         ) { [self] result in
             reading.remove(group)
             switch result {
+            case .success where rules.readsCommitted && partition.abortedGone != gone:
+                end(ShareFind())
             case .success(let bytes) where bytes.readableBytes > wish.bytesMax && !isFirst:
                 end(ShareFind())
             case .success(let bytes) where bytes.readableBytes > 0:

@@ -4,7 +4,8 @@ import Model
 /// The transactions in a partition's log that matter to its readers: those that have not ended, and
 /// those whose records do not count.
 ///
-/// - Invariant: a pure function of the committed entries, but for `Open.bytesBefore`.
+/// - Invariant: a pure function of the committed entries, but for `Open.bytesBefore` and for old
+///   aborted transactions of which this replica's cleaning has left no record.
 struct TransactionHistory: Equatable, Sendable {
     /// A transaction that has not ended.
     struct Open: Equatable, Sendable {
@@ -23,8 +24,13 @@ struct TransactionHistory: Equatable, Sendable {
     /// How many aborted ones are remembered.
     ///
     /// Each takes 32 bytes, and nothing else tells readers which records do not count. So a
-    /// partition with more takes no new transaction until its log begins later.
+    /// partition with more takes no new transaction until its log begins later, or is cleaned.
     static let abortedMax = 1_000_000
+
+    /// How many aborted ones are remembered although their records are cleaned away.
+    ///
+    /// Damaged records are replaced by those of another replica, which may have cleaned less.
+    static let abortedKept = 100_000
 
     /// In the order of their first records.
     private(set) var open: [Open]
@@ -64,6 +70,25 @@ struct TransactionHistory: Equatable, Sendable {
     /// Forgets the aborted ones that end before the log begins.
     mutating func trim(before start: Offset) {
         while let first = aborted.first, first.lastOffset < start { aborted.removeFirst() }
+    }
+
+    /// Forgets the aborted ones that end before an offset, but for the latest `kept`.
+    ///
+    /// - Returns: whether there were any.
+    mutating func forgetAborted(before end: Offset, keeping kept: Int) -> Bool {
+        let count = min(aborted.count - kept, aborted.partitioningIndex { $0.lastOffset >= end })
+        guard count > 0 else { return false }
+        aborted.removeFirst(count)
+        return true
+    }
+
+    /// Before this offset `forgetAborted` may have forgotten some; also before this process began.
+    var forgottenEnd: Offset { aborted.count < Self.abortedKept ? 0 : aborted[0].lastOffset }
+
+    /// Whether so many aborted ones end at or behind an offset that it is time to clean there.
+    func isCrowded(from start: Offset) -> Bool {
+        aborted.count >= Self.abortedKept
+            && aborted[aborted.count - Self.abortedKept].lastOffset >= start
     }
 
     /// The aborted transactions with records between two offsets, in the order of their first ones.

@@ -13,7 +13,10 @@ final class TransactionMarkers: TransactionMarkerSender {
     private final class Delivery {
         let ending: TransactionEnding
         let isWanted: () -> Bool
+        let proveTerm: (@escaping (Bool) -> Void) -> Void
         let completion: () -> Void
+        /// The Raft group that had the partition's name while the coordinator was known to lead.
+        var group: RaftGroupID?
         var attempts = 0
         /// Since when the metadata lack the partition.
         var missingSince: NIODeadline?
@@ -21,9 +24,11 @@ final class TransactionMarkers: TransactionMarkerSender {
         init(
             _ ending: TransactionEnding,
             _ isWanted: @escaping () -> Bool,
+            _ proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
             _ completion: @escaping () -> Void
         ) {
-            (self.ending, self.isWanted, self.completion) = (ending, isWanted, completion)
+            (self.ending, self.isWanted) = (ending, isWanted)
+            (self.proveTerm, self.completion) = (proveTerm, completion)
         }
     }
 
@@ -52,9 +57,12 @@ final class TransactionMarkers: TransactionMarkerSender {
     func end(
         _ ending: TransactionEnding,
         isWanted: @escaping () -> Bool,
+        proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
         completion: @escaping () -> Void
     ) {
-        attempt(Delivery(ending, isWanted, completion))
+        let delivery = Delivery(ending, isWanted, proveTerm, completion)
+        delivery.group = broker.metadata.partition(ending.topic, ending.partition)?.group
+        attempt(delivery)
     }
 
     /// Tries again what has failed; called ten times a second.
@@ -73,6 +81,7 @@ final class TransactionMarkers: TransactionMarkerSender {
             return lookForDeletion(delivery)
         }
         delivery.missingSince = nil
+        guard info.group == delivery.group else { return redirect(delivery, to: info.group) }
         guard let leader = broker.leaders.leader(of: info.group)?.node.broker else {
             return fail(delivery, .leaderNotAvailable)
         }
@@ -87,6 +96,19 @@ final class TransactionMarkers: TransactionMarkerSender {
         calls.ask(EndedTransaction(marker, in: group), of: leader) { [weak self] code in
             let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
             self?.ended(delivery, error ?? .networkException)
+        }
+    }
+
+    /// Turns to a topic that has got the name meanwhile, if no other coordinator has taken over.
+    ///
+    /// That one may have completed the transaction while there was no such topic. The new topic has
+    /// never heard of it then, and would let this marker end the producer's next transaction.
+    private func redirect(_ delivery: Delivery, to group: RaftGroupID) {
+        delivery.proveTerm { [weak self] isLeader in
+            guard let self else { return }
+            guard isLeader else { return fail(delivery, .notCoordinator) }
+            delivery.group = group
+            attempt(delivery)
         }
     }
 

@@ -199,7 +199,7 @@ enum TransactionRules {
             next.started = now
         }
         next.state = .ongoing
-        next.partitions.merge(partitions) { $0.union($1) }
+        next.partitions.merge(partitions.filter { !$0.value.isEmpty }) { $0.union($1) }
         // The client has heard of its epoch, so nothing is repeated any more.
         next.previousProducerID = -1
         next.lastEpoch = -1

@@ -30,11 +30,13 @@ protocol TransactionMarkerSender: AnyObject {
     ///
     /// - Parameters:
     ///   - isWanted: false once the coordinator's term is over: another one ends it then.
+    ///   - proveTerm: asks a majority whether that term still lasts.
     ///   - completion: called once, perhaps before this returns, when the marker is committed or
     ///     the topic is deleted for certain; never after `isWanted` has become false.
     func end(
         _ ending: TransactionEnding,
         isWanted: @escaping () -> Bool,
+        proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
         completion: @escaping () -> Void
     )
 }
@@ -387,7 +389,8 @@ extension TransactionsPartition {
 
     /// Tells every partition of a transaction how it has ended.
     private func tell(_ metadata: TransactionMetadata, of id: String, _ term: Term) {
-        untold[id] = metadata.partitions
+        // Releases up to 0.10.0 have stored topics without partitions, for which nobody answers.
+        untold[id] = metadata.partitions.filter { !$0.value.isEmpty }
         var marker = metadata.marker(term: term)
         if marker.transactionVersion < 2 {
             markerNumber += 1
@@ -404,6 +407,10 @@ extension TransactionsPartition {
                 surroundings.markers.end(
                     ending,
                     isWanted: { [weak self] in self?.phase == .active(term) },
+                    proveTerm: { [weak log] answer in
+                        guard let log else { return answer(false) }
+                        log.readBarrier(answer)
+                    },
                     completion: { [weak self] in
                         guard let self, self.phase == .active(term) else { return }
                         self.told(id, topic, number)

@@ -171,4 +171,46 @@ import Testing
         await client.close()
         try await broker.stop()
     }
+
+    @Test func `aborted transactions are forgotten only where their records are gone`() async throws
+    {
+        let (broker, client) = try await start()
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.commit(.setFeatureLevel(FeatureLevel.newest))
+        }
+        for sequence in 0..<3 as Range<Int32> {
+            // An old time stamp would end the last segment, too.
+            let batch = transactionalBatch("\(sequence)", sequence, timestamp: 1 << 50)
+            #expect(try await produce(client, batch) == 0)
+            #expect(await end(broker, DrawnLog.marker(commits: sequence == 1)) == .none)
+            guard sequence == 1 else { continue }
+            try await broker.reference.run { broker in
+                let partition = broker.shard.table.partition("t", 0)
+                partition?.endSegment(now: 1_000)
+            }
+        }
+        func remembered() async throws -> [Offset]? {
+            try await broker.reference.run { broker in
+                let partition = broker.shard.table.partition("t", 0)
+                partition?.forgetCleanedTransactions(keeping: 0)
+                return partition?.abortedTransactions(from: 0, to: 6).map(\.firstOffset)
+            }
+        }
+        #expect(try await remembered() == [0, 4])
+        try await CompactionTests.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
+        try await eventually { try await remembered() == [4] }
+        let fetched = try await fetch(client)
+        #expect(testValues(fetched.records).contains("1"))
+        #expect(!testValues(fetched.records).contains("0"))
+        // A read that began before that may have found the aborted record.
+        try await broker.reference.run { broker in
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.abortedGone.since = .now() + .hours(1)
+        }
+        let early = try await fetch(client)
+        #expect(early.errorCode == 0 && testValues(early.records).isEmpty)
+        await client.close()
+        try await broker.stop()
+    }
 }

@@ -114,8 +114,39 @@ struct DrawnLog {
         log.write(Log.batch(0))
         log.write(Log.marker(epoch: 1, version: 2))
         #expect(log.state.check(Log.batch(1)) == .epochFenced)
-        #expect(log.state.check(Log.batch(1, epoch: 1)) == .outOfOrder)
+        #expect(log.state.check(Log.batch(1, epoch: 1), startsAtZero: true) == .outOfOrder)
         #expect(log.state.check(Log.batch(0, epoch: 1)) == .unconfirmed)
+    }
+
+    @Test func `a marker alone says nothing of where a producer's sequence stands`() {
+        for isCommitted in [false, true] {
+            var log = Log()
+            log.write(Log.marker(), isCommitted: isCommitted)
+            #expect(log.state.check(Log.batch(5), isOldest: false) == .mayOvertake)
+            #expect(log.state.check(Log.batch(5)) == .unconfirmed)
+            #expect(log.state.check(Log.batch(0), isOldest: false) == .unconfirmed)
+            #expect(log.state.check(Log.batch(5, epoch: 1)) == .outOfOrder)
+            log.write(Log.batch(5), isCommitted: isCommitted)
+            #expect(log.state.check(Log.batch(7)) == .outOfOrder)
+        }
+    }
+
+    @Test func `of a long list of aborted transactions the old ones go that are cleaned away`() {
+        let kept = TransactionHistory.abortedKept
+        var history = TransactionHistory()
+        for number in 0..<Int64(kept + 10) {
+            let first = Offset(2 * number)
+            history.begin(.init(producerID: 7, firstOffset: first, startTime: 0, bytesBefore: 0))
+            history.end(from: first, to: first + 1, isCommit: false)
+        }
+        #expect(history.isCrowded(from: 21) && !history.isCrowded(from: 22))
+        // The marker of the third one is not cleaned yet.
+        _ = history.forgetAborted(before: 5, keeping: kept)
+        #expect(history.aborted.first?.firstOffset == 4 && history.forgottenEnd == 5)
+        _ = history.forgetAborted(before: 1_000, keeping: kept)
+        #expect(history.aborted.count == kept && history.forgottenEnd == 21)
+        history.trim(before: 22)
+        #expect(history.forgottenEnd == 0)
     }
 
     @Test func `who begins each transaction at zero begins nowhere else`() {

@@ -42,6 +42,7 @@ import Testing
         let manual: ManualBroker
         private(set) var told: [Int32] = []
         var isWanted = true
+        var hasMajority = true
 
         init() throws {
             manual = try ManualBroker(brokers: others)
@@ -82,6 +83,8 @@ import Testing
             )
             manual.broker.markers.end(ending) {
                 self.isWanted
+            } proveTerm: {
+                $0(self.hasMajority)
             } completion: {
                 self.told.append(Int32(producer))
             }
@@ -194,6 +197,27 @@ import Testing
         stage.manual.broker.metadataWasCurrent(at: .now() + .seconds(60))
         stage.pass(.seconds(30))
         #expect(stage.told == [7] && stage.others.calls.isEmpty)
+        stage.manual.close()
+    }
+
+    @Test func `only a coordinator that still leads tells a new topic of the same name`() throws {
+        let stage = try Stage()
+        stage.hasMajority = false
+        stage.end()
+        stage.manual.settle()
+        let controller = try #require(stage.manual.broker.controllers as? TestController)
+        let old = try #require(stage.manual.broker.metadata.topic(named: "far"))
+        controller.commit(.deleteTopic(old.topicID))
+        controller.place("far", on: [2])
+        try stage.lead(by: 2, term: 1)
+        try #require(stage.others.calls.first).answer([KafkaError.notLeaderOrFollower.rawValue])
+        stage.pass(.seconds(10))
+        #expect(stage.others.calls.count == 1)
+        stage.hasMajority = true
+        stage.pass(.seconds(10))
+        #expect(Set(stage.others.calls.flatMap { $0.markers.map(\.group) }).count == 2)
+        stage.others.calls.last?.answer([0])
+        #expect(stage.told == [7])
         stage.manual.close()
     }
 }

@@ -69,6 +69,7 @@ final class FakeMarkers: TransactionMarkerSender {
     func end(
         _ ending: TransactionEnding,
         isWanted: @escaping () -> Bool,
+        proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
         completion: @escaping () -> Void
     ) {
         sent.append(Sent(ending: ending, isWanted: isWanted, completion: completion))

@@ -292,4 +292,21 @@ import Testing
         }
         #expect(TransactionRecordCodec.read([1, 2, 3]) { _ in } == 1)
     }
+
+    @Test func `a topic without partitions holds no transaction up`() throws {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let producer = driver.begin()
+        _ = driver.perform(.add(producer, ["t": [2], "invented": []], clientVersion: 0))
+        #expect(driver.table.openPartitions(of: "x") == ["t": [0, 1, 2]])
+        // As an older release has stored it.
+        var stuck = try #require(driver.table.store["x"])
+        (stuck.state, stuck.partitions) = (.prepareCommit, ["t": [0], "invented": []])
+        let record = TransactionRecord(transactionalID: "x", metadata: stuck)
+        let batches = TransactionRecordCodec.batches([record], timestamp: 0)
+        let next = TransactionsPartitionDriver(replaying: batches)
+        next.log.lead(term: 2)
+        next.markers.commitAll()
+        #expect(state(next) == .completeCommit)
+    }
 }
