@@ -33,6 +33,10 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         public var first: Int64
         /// The offset up to which it is wanted.
         public var end: Int64
+        /// The leader epoch when that end was asked for; nil if not known, as by release 0.10.0.
+        ///
+        /// By it the next run finds out whether other records have got the offsets of these.
+        public var epoch: Int32?
         /// The files, in the order of their offsets.
         public var files: [File] = []
 

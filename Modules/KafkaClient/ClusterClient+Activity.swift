@@ -47,6 +47,7 @@ extension ClusterClient {
         case .timestamp(let time): timestamp = max(0, time)
         }
         return try await ask(address, partitions, at: timestamp, readsCommitted: readsCommitted)
+            .mapValues(\.offset)
     }
 }
 

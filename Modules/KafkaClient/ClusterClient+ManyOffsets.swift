@@ -30,7 +30,14 @@ extension ClusterClient {
         of partitions: [PartitionName],
         timestamp: Int64
     ) async throws(KafkaClientError) -> [PartitionName: Int64] {
-        var found: [PartitionName: Int64] = [:]
+        try await marks(of: partitions, timestamp: timestamp).mapValues(\.offset)
+    }
+
+    func marks(
+        of partitions: [PartitionName],
+        timestamp: Int64
+    ) async throws(KafkaClientError) -> [PartitionName: LogMark] {
+        var found: [PartitionName: LogMark] = [:]
         // A leader that has just changed is known at the next look.
         for look in 0..<Self.looksMax {
             let missing = partitions.filter { found[$0] == nil }
@@ -47,7 +54,7 @@ extension ClusterClient {
     ///
     /// - Returns: what is known; a partition whose leader does not answer is left out.
     public func lastStableOffsets(of partitions: [PartitionName]) async -> [PartitionName: Int64] {
-        await askLeaders(of: partitions, at: -1, readsCommitted: true)
+        await askLeaders(of: partitions, at: -1, readsCommitted: true).mapValues(\.offset)
     }
 
     private static let looksMax = 3
@@ -57,7 +64,7 @@ extension ClusterClient {
         of partitions: [PartitionName],
         at timestamp: Int64,
         readsCommitted: Bool = false
-    ) async -> [PartitionName: Int64] {
+    ) async -> [PartitionName: LogMark] {
         let leaders: [Address: [PartitionName]] = await onLoop { core, done in
             var leaders: [Address: [PartitionName]] = [:]
             for name in partitions {
@@ -65,7 +72,7 @@ extension ClusterClient {
             }
             done(leaders)
         }
-        return await withTaskGroup(of: [PartitionName: Int64].self) { group in
+        return await withTaskGroup(of: [PartitionName: LogMark].self) { group in
             for (address, led) in leaders {
                 group.addTask {
                     (try? await self.ask(
@@ -77,7 +84,7 @@ extension ClusterClient {
                         ?? [:]
                 }
             }
-            var found: [PartitionName: Int64] = [:]
+            var found: [PartitionName: LogMark] = [:]
             for await answer in group { found.merge(answer) { $1 } }
             return found
         }
@@ -88,7 +95,7 @@ extension ClusterClient {
         _ partitions: [PartitionName],
         at timestamp: Int64,
         readsCommitted: Bool = false
-    ) async throws(KafkaClientError) -> [PartitionName: Int64] {
+    ) async throws(KafkaClientError) -> [PartitionName: LogMark] {
         typealias Topic = ListOffsetsRequest.ListOffsetsTopic
         var request = ListOffsetsRequest()
         request.replicaId = -1
@@ -114,10 +121,13 @@ extension ClusterClient {
                 }
             }
         }
-        var found: [PartitionName: Int64] = [:]
+        var found: [PartitionName: LogMark] = [:]
         for topic in response.topics {
             for partition in topic.partitions where partition.errorCode == 0 {
-                found[PartitionName(topic.name, partition.partitionIndex)] = partition.offset
+                found[PartitionName(topic.name, partition.partitionIndex)] = LogMark(
+                    offset: partition.offset,
+                    epoch: partition.leaderEpoch
+                )
             }
         }
         return found

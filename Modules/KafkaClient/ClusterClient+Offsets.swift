@@ -25,9 +25,16 @@ extension ClusterClient {
         of partition: PartitionName,
         timestamp: Int64
     ) async throws(KafkaClientError) -> Int64 {
+        try await mark(of: partition, timestamp: timestamp).offset
+    }
+
+    func mark(
+        of partition: PartitionName,
+        timestamp: Int64
+    ) async throws(KafkaClientError) -> LogMark {
         try await retrying { core, done in
             core.wantedTopics.insert(partition.topic)
-            core.offset(of: partition, at: timestamp, done)
+            core.mark(of: partition, at: timestamp, done)
         }
     }
 
@@ -84,10 +91,10 @@ extension ClientCore {
     }
 
     /// Asks a partition's leader once.
-    func offset(
+    func mark(
         of name: PartitionName,
         at timestamp: Int64,
-        _ completion: @escaping Completion<Int64>
+        _ completion: @escaping Completion<LogMark>
     ) {
         leaderConnection(of: name) { [self] result in
             switch result {
@@ -112,7 +119,9 @@ extension ClientCore {
                             if let error = KafkaClientError(code: answer.errorCode) {
                                 return .failure(error)
                             }
-                            return .success(answer.offset)
+                            return .success(
+                                LogMark(offset: answer.offset, epoch: answer.leaderEpoch)
+                            )
                         }
                     )
                 }

@@ -9,12 +9,18 @@ public struct CopyPosition: Codable, Equatable, Sendable {
     /// The ids of both topics, so that one that was deleted and created anew is recognised; empty
     /// where a broker does not tell.
     public var topics: [String]
+    /// As ``CopyProgress/epoch``; release 0.10.0 does not note it.
+    public var epoch: Int32?
+
+    /// How far the source was read.
+    public var mark: LogMark { LogMark(offset: source, epoch: epoch) }
 
     /// Notes how far a copy has come.
     public init(_ progress: CopyProgress, topics: [String]) {
         source = progress.source
         target = progress.target
         map = progress.map
+        epoch = progress.epoch
         self.topics = topics
     }
 }
@@ -28,6 +34,9 @@ public struct CopyStart: Equatable, Sendable {
         case startedOver
         /// This number of offsets was deleted in the source before it was copied.
         case missed(Int64)
+        /// The source has lost its records from an offset on, and others have got their offsets:
+        /// these are copied behind the lost ones, but for so many that are deleted already.
+        case reused(from: Int64, missed: Int64)
         /// The copying begins, and the copy has records already: the source's come behind them.
         case appended
     }
@@ -40,6 +49,8 @@ public struct CopyStart: Equatable, Sendable {
     public let map: OffsetMap
     /// What is worth a word; mostly nothing.
     public let remark: Remark?
+    /// The leader epoch of the source at its end; nil if not known.
+    public let epoch: Int32?
 
     /// Decides where to begin.
     ///
@@ -48,12 +59,17 @@ public struct CopyStart: Equatable, Sendable {
     ///   - topics: the ids of both topics, as in ``CopyPosition/topics``.
     ///   - source: the first offset of the source, and the one behind its last record.
     ///   - target: the same of the copy.
+    ///   - epoch: the leader epoch of the source at its end.
+    ///   - reused: the first offset before the saved one that the source has used again, if any.
     public init(
         after saved: CopyPosition?,
         topics: [String],
         source: Range<Int64>,
-        target: Range<Int64>
+        target: Range<Int64>,
+        epoch: Int32? = nil,
+        reused: Int64? = nil
     ) {
+        self.epoch = epoch
         let end = target.upperBound..<target.upperBound
         guard let saved else {
             (self.source, tail, map) = (source.lowerBound, end, OffsetMap())
@@ -61,15 +77,22 @@ public struct CopyStart: Equatable, Sendable {
             return
         }
         let isSame = zip(saved.topics, topics).allSatisfy { $0 == $1 || $0.isEmpty || $1.isEmpty }
-        guard isSame, saved.source >= 0, saved.source <= source.upperBound, saved.target >= 0,
+        let next = reused ?? saved.source
+        guard isSame, next >= 0, next <= source.upperBound, saved.target >= 0,
             saved.target <= target.upperBound
         else {
             (self.source, tail, map) = (source.lowerBound, end, OffsetMap())
             remark = .startedOver
             return
         }
-        let missed = source.lowerBound - saved.source
-        self.source = max(saved.source, source.lowerBound)
+        let missed = max(0, source.lowerBound - next)
+        self.source = next + missed
+        if let reused {
+            var kept = saved.map
+            kept.cut(from: reused)
+            (tail, map, remark) = (end, kept, .reused(from: reused, missed: missed))
+            return
+        }
         tail = max(saved.target, target.lowerBound)..<target.upperBound
         map = saved.map
         remark = missed > 0 ? .missed(missed) : nil

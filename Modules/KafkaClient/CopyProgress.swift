@@ -15,6 +15,8 @@ public struct CopyProgress: Sendable {
     public private(set) var target: Int64
     /// Which offset became which.
     public private(set) var map: OffsetMap
+    /// A leader epoch in which the source had all records before ``source``; nil if not known.
+    public var epoch: Int32?
     private var sent: Deque<Sent> = []
     /// The offsets that are to be translated exactly and are not reached yet, the next one last.
     private var wanted: [Int64]

@@ -38,6 +38,8 @@ public struct FetchedBatch: Sendable {
 
     /// The offset behind its last record.
     public var next: Int64 { header.lastOffset.rawValue &+ 1 }
+    /// The leader epoch in which it was written.
+    public var epoch: Int32 { header.leaderEpoch }
     /// Whether it holds records for consumers: no marker, and nothing that was aborted.
     public var hasRecords: Bool {
         !isAborted && !header.attributes.contains(.control) && header.recordCount > 0

@@ -17,6 +17,10 @@ public struct ConsumerOptions: Sendable {
     public var resetTo: OffsetPosition?
     /// Whether to leave out what transactions have not committed; open ones are waited for.
     public var isCommittedOnly = false
+    /// For partitions whose offsets may be used again: the ``LogMark/epoch`` of the first offset.
+    ///
+    /// Such a partition fails with `offsetOutOfRange` when it has lost records that were read.
+    public var epochs: [PartitionName: Int32] = [:]
 
     /// The defaults.
     public init() {}
@@ -40,6 +44,8 @@ final class LoopConsumer {
     private final class Position {
         let name: PartitionName
         var offset: Int64
+        /// An epoch in which the partition had all records before the offset; nil if nobody cares.
+        var epoch: Int32?
         /// The offset up to which the end was told already.
         var toldEnd: Int64 = -1
         var isFetching = false
@@ -70,6 +76,7 @@ final class LoopConsumer {
     func start(_ partitions: [(PartitionName, Int64)]) {
         for (name, offset) in partitions where byName[name] == nil {
             let position = Position(name, offset)
+            position.epoch = options.epochs[name]
             positions.append(position)
             byName[name] = position
             core.wantedTopics.insert(name.topic)
@@ -135,6 +142,7 @@ final class LoopConsumer {
             var partition = FetchRequest.FetchTopic.FetchPartition()
             partition.partition = position.name.partition
             partition.fetchOffset = position.offset
+            partition.lastFetchedEpoch = position.epoch ?? -1
             partition.partitionMaxBytes = Int32(clamping: options.partitionBytesMax)
             if request.topics.last?.topic == position.name.topic {
                 request.topics[request.topics.count - 1].partitions.append(partition)
@@ -192,6 +200,16 @@ final class LoopConsumer {
         _ position: Position,
         _ events: inout [ConsumerEvent]
     ) {
+        if position.epoch != nil, answer.divergingEpoch.endOffset >= 0 {
+            // An epoch without records may be forgotten: the one before it will do as well.
+            position.epoch = answer.divergingEpoch.epoch
+            guard answer.divergingEpoch.endOffset < position.offset else { return }
+            remove(position)
+            let message = "\(position.name) has lost records that were read"
+            return events.append(
+                .failed(position.name, .refused(.offsetOutOfRange, message: message))
+            )
+        }
         do {
             let stable = options.isCommittedOnly ? answer.lastStableOffset : -1
             let end = stable < 0 ? answer.highWatermark : min(stable, answer.highWatermark)
@@ -203,7 +221,10 @@ final class LoopConsumer {
                 aborted: options.isCommittedOnly ? answer.abortedTransactions ?? [] : []
             )
             for batch in batches { events.append(.batch(batch)) }
-            if let last = batches.last { position.offset = last.header.lastOffset.rawValue + 1 }
+            if let last = batches.last {
+                position.offset = last.header.lastOffset.rawValue + 1
+                position.epoch = position.epoch.map { max($0, last.epoch) }
+            }
             if position.offset >= end, position.toldEnd < position.offset {
                 position.toldEnd = position.offset
                 events.append(.end(position.name, offset: position.offset))
@@ -243,8 +264,8 @@ final class LoopConsumer {
     private func reset(_ position: Position, to place: OffsetPosition) {
         hold(position)
         let timestamp: Int64 = if case .latest = place { -1 } else { -2 }
-        core.offset(of: position.name, at: timestamp) { [self] result in
-            if case .success(let offset) = result { position.offset = offset }
+        core.mark(of: position.name, at: timestamp) { [self] result in
+            if case .success(let mark) = result { position.offset = mark.offset }
             release(after: core.options.retryPause)
         }
     }

@@ -38,6 +38,13 @@ public struct OffsetMap: Equatable, Sendable {
         if stretches.count > Self.stretchesMax { forget() }
     }
 
+    /// Forgets the offsets of the source from one on: other records have got them.
+    mutating func cut(from offset: Int64) {
+        stretches.removeAll { $0.source >= offset }
+        guard let last = stretches.last else { return }
+        stretches[stretches.count - 1].count = min(last.count, offset - last.source)
+    }
+
     /// Where a consumer goes on in the copy that wants an offset of the source next.
     ///
     /// Nil while nothing was copied. What is not copied yet translates to the copy's end.

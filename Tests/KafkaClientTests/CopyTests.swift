@@ -245,6 +245,24 @@ import Testing
         #expect(CopyStart(after: nil, topics: [], source: 3..<9, target: 2..<2).remark == nil)
     }
 
+    @Test func `a start goes back to where the source uses offsets again`() {
+        var map = OffsetMap()
+        map.add(0..<30, at: 0)
+        map.add(40..<50, at: 30)
+        let position = CopyPosition(CopyProgress(source: 50, target: 40, map: map), topics: [])
+        func start(_ source: Range<Int64>) -> CopyStart {
+            CopyStart(after: position, topics: [], source: source, target: 0..<45, reused: 20)
+        }
+        for next in [start(20..<25), start(0..<90)] {
+            #expect((next.source, next.tail) == (20, 45..<45))
+            #expect(next.remark == .reused(from: 20, missed: 0))
+        }
+        #expect(start(23..<90).remark == .reused(from: 20, missed: 3))
+        map = start(20..<90).map
+        map.add(20..<90, at: 45)
+        #expect([19, 20, 41].map { map.translate($0) } == [19, 45, 66])
+    }
+
     // MARK: Through a broker
 
     @Test func `whole batches go from one topic to another one`() async throws {

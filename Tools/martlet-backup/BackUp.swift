@@ -21,7 +21,9 @@ struct BackUp: ToolCommand {
 
             Run it again with the same folder to add what has come since. An interrupted run is \
             continued in the same way: complete files stay. Until a run has \
-            ended, the backup says what it lacks when it is restored or verified.
+            ended, the backup says what it lacks when it is restored or verified. If a \
+            partition has lost records of the backup and uses their offsets again, as after \
+            `martlet topic recover`, it is named and nothing is added: go on in another folder.
 
               martlet backup orders 'pay*' --to /backup/kafka
               martlet log verify /backup/kafka

@@ -56,7 +56,8 @@ final class BackupRun: Sendable {
             topic.partitions.map { PartitionName(topic.name, $0.id) }
         }
         let starts = try await client.everyOffset(of: partitions, at: .earliest)
-        let ends = try await ends(of: partitions, from: starts)
+        let latest = try await client.ends(of: partitions)
+        let ends = try await ends(latest.mapValues(\.offset), of: partitions, from: starts)
         let settings = try await client.ownConfigs(ofTopics: topics.map(\.name))
         var manifest = state.withLock { $0.manifest }
         let id = cluster.clusterID ?? ""
@@ -64,13 +65,16 @@ final class BackupRun: Sendable {
             throw ToolFailure(.refused, "'\(folder.path)' is the backup of another cluster")
         }
         manifest.cluster = id
-        for topic in topics {
-            var saved = try Self.known(topic, in: manifest)
+        let known = try topics.map { try Self.known($0, in: manifest) }
+        try await refuseLosses(since: known, ends: latest)
+        for (topic, earlier) in zip(topics, known) {
+            var saved = earlier
             saved.settings = settings[topic.name] ?? [:]
             saved.hasCommits = false
             for partition in topic.partitions {
                 let name = PartitionName(topic.name, partition.id)
                 try Self.extend(&saved, name, starts[name] ?? 0, ends[name] ?? 0)
+                saved.partitions[Int(partition.id)].epoch = latest[name]?.epoch
             }
             manifest.topics.removeAll { $0.name == topic.name }
             manifest.topics.append(saved)
@@ -85,10 +89,11 @@ final class BackupRun: Sendable {
 
     /// Up to where partitions are copied: their present ends, unless a transaction stays open.
     private func ends(
+        _ latest: [PartitionName: Int64],
         of partitions: [PartitionName],
         from starts: [PartitionName: Int64]
     ) async throws -> [PartitionName: Int64] {
-        var ends = try await client.everyOffset(of: partitions, at: .latest)
+        var ends = latest
         let deadline = ContinuousClock.now + Self.transactionPatience
         var open = await client.lastStableOffsets(of: partitions).filter { $1 < ends[$0] ?? 0 }
         while !open.isEmpty, .now < deadline {
@@ -124,16 +129,46 @@ final class BackupRun: Sendable {
                 partitions: []
             )
         }
-        guard saved.id == id || saved.id.isEmpty || id.isEmpty else { throw another(topic.name) }
+        guard saved.id == id || saved.id.isEmpty || id.isEmpty else {
+            throw ToolFailure(
+                .refused,
+                "the backup has another topic '\(topic.name)', which was deleted since",
+                advice: "Choose another folder for the present one."
+            )
+        }
         saved.replicationFactor = Int16(clamping: copies)
         return saved
     }
 
-    private static func another(_ topic: String) -> ToolFailure {
-        ToolFailure(
+    /// Throws if partitions have lost records that the backup has.
+    ///
+    /// Their new records get offsets that are taken in the files.
+    private func refuseLosses(
+        since topics: [BackupManifest.Topic],
+        ends: [PartitionName: LogMark]
+    ) async throws {
+        var marks: [PartitionName: LogMark] = [:]
+        for topic in topics {
+            for partition in topic.partitions {
+                let name = PartitionName(topic.name, partition.id)
+                marks[name] = LogMark(offset: partition.next, epoch: partition.epoch)
+            }
+        }
+        let reused = try await client.reusedOffsets(before: marks, ends: ends)
+        let losses = marks.compactMap { name, mark -> String? in
+            guard let first = reused[name] ?? ends[name]?.offset, first < mark.offset else {
+                return nil
+            }
+            return "\(name) has lost records that the backup has: it uses offsets up to "
+                + "\(mark.offset - 1) again"
+        }
+        guard !losses.isEmpty else { return }
+        for loss in losses.sorted() { Terminal.say("martlet backup: \(loss)") }
+        throw ToolFailure(
             .refused,
-            "the backup has another topic '\(topic)', which was deleted since",
-            advice: "Choose another folder for the present one."
+            "nothing was added to '\(folder.path)'",
+            advice: "Keep this folder: nobody else may have these records. Choose another one "
+                + "for the next backups."
         )
     }
 
@@ -151,7 +186,6 @@ final class BackupRun: Sendable {
             }
             return topic.partitions.append(.init(id: name.partition, first: start, end: end))
         }
-        guard topic.partitions[place].next <= end else { throw another(name.topic) }
         topic.partitions[place].end = end
     }
 

@@ -36,6 +36,7 @@ final class CopySession: Sendable {
         let (copying, producer) = (copying, producer)
         var options = ConsumerOptions()
         options.isCommittedOnly = true
+        options.epochs = progress.compactMapValues(\.epoch)
         let places = progress.sorted { "\($0.key)" < "\($1.key)" }.map { ($0.key, $0.value.source) }
         let consumer = await Consumer(source, from: places, options: options) {
             copying.take($0, producer)
@@ -118,6 +119,7 @@ private final class Copying: Sendable {
                 tail: tail,
                 end: end
             )
+            state.partitions[name]?.progress.epoch = start.epoch
         }
         self.state = Mutex(state)
     }
@@ -178,6 +180,7 @@ private final class Copying: Sendable {
             else { return nil }
             defer { state.partitions[batch.partition] = partition }
             partition.sourceEnd = batch.highWatermark
+            partition.progress.epoch = partition.progress.epoch.map { max($0, batch.epoch) }
             let from = try Self.passOver(&partition, batch)
             guard let copy = try BatchCopy(batch, from: from) else {
                 partition.progress.skip(to: batch.next)

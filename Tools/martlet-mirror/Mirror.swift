@@ -40,7 +40,9 @@ struct Mirror: ToolCommand {
             lost. Nothing is copied twice either, unless this cluster fails at the same moment, \
             or somebody deletes that topic. Run one mirror for each topic, and let nobody else \
             write to the copies before it has ended. Records that a topic has here when its \
-            copying begins stay, and the mirror warns of them.
+            copying begins stay, and the mirror warns of them. If a partition there loses records \
+            and uses their offsets again, as after `martlet topic recover`, the mirror says so: \
+            the copy keeps them, and gets the new ones, too.
 
             A named topic that does not exist there is told of, and so are topics and offsets of \
             groups that this cluster does not take. The rest is copied; with --exit the status is \

@@ -201,7 +201,8 @@ struct MirrorLoop {
         _ found: MirroredTopics.Found
     ) async throws -> [PartitionName: CopyStart] {
         let starts = try await source.everyOffset(of: found.partitions, at: .earliest)
-        let ends = try await source.everyOffset(of: found.partitions, at: .latest)
+        let ends = try await source.ends(of: found.partitions)
+        let reused = try await source.reusedOffsets(before: positions.mapValues(\.mark), ends: ends)
         let copyStarts = try await target.everyOffset(of: found.partitions, at: .earliest)
         let copyEnds = try await settledEnds(of: found.partitions)
         var plan: [PartitionName: CopyStart] = [:]
@@ -210,8 +211,10 @@ struct MirrorLoop {
             plan[name] = CopyStart(
                 after: positions[name],
                 topics: found.ids[name.topic] ?? [],
-                source: first..<max(first, ends[name] ?? 0),
-                target: copyFirst..<max(copyFirst, copyEnds[name] ?? 0)
+                source: first..<max(first, ends[name]?.offset ?? 0),
+                target: copyFirst..<max(copyFirst, copyEnds[name] ?? 0),
+                epoch: ends[name]?.epoch,
+                reused: reused[name]
             )
         }
         return plan
@@ -243,6 +246,12 @@ struct MirrorLoop {
             Terminal.say(
                 "martlet mirror: \(name) is another one than before: it is copied from its start"
             )
+        case .reused(let offset, let missed):
+            Terminal.say(
+                "martlet mirror: \(name) has lost its records from offset \(offset) on there, and "
+                    + "uses these offsets again: the copy gets the new records behind the old"
+            )
+            if missed > 0 { tell(.missed(missed), name) }
         case .missed(let count):
             Terminal.say(
                 "martlet mirror: \(name) has lost \(Words.count(Int(count), "offset")) there "

@@ -57,12 +57,13 @@ struct MirroredGroups {
         refusals = reasons
     }
 
-    /// The groups there; a coordinator that is just changing gets two seconds.
+    /// The groups there; waits until all coordinators answer, for two seconds at most.
     private mutating func list(looksForGap: Bool) async throws(KafkaClientError) -> [ListedGroup] {
         guard looksForGap else { return try await source.groups() }
         var found = try await source.groupsAndGap()
-        for _ in 0..<2 where found.mayLackSome && !hasGap {
-            try? await Task.sleep(for: .seconds(1))
+        let deadline = ContinuousClock.now + .seconds(2)
+        while found.mayLackSome, !hasGap, .now < deadline {
+            do { try await Task.sleep(for: .milliseconds(100)) } catch { throw .closed }
             found = try await source.groupsAndGap()
         }
         hasGap = found.mayLackSome
