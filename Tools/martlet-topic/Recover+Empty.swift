@@ -6,20 +6,25 @@ import ToolSupport
 extension Recover {
     /// Shows what would be lost, asks, and lets the partitions begin again without records.
     func beginAgain(_ partitions: [PartitionName], _ client: ClusterClient) async throws {
-        for partition in partitions {
-            guard try await Self.show(partition, client) != nil else { continue }
+        for (partition, end) in zip(partitions, try await Self.show(partitions, client))
+        where end != nil {
             throw ToolFailure(
                 .refused,
                 "a copy of \(partition) is left; nothing was changed",
                 advice: "If the partition has no leader, run the command without --empty."
             )
         }
-        let offsets = try await firstOffsets(of: partitions, client)
+        let commits = try await highestCommits(of: partitions, client)
+        let offsets = commits.mapValues(\.offset)
         for partition in partitions {
-            print("\(partition) would begin again at offset \(offsets[partition] ?? 0)")
+            let offset = offsets[partition] ?? firstOffset ?? 0
+            let reason = commits[partition].map { ", which group '\($0.group)' has committed" }
+            print(printable("\(partition) would begin again at offset \(offset)\(reason ?? "")"))
         }
         for topic in Set(partitions.map(\.topic)).sorted() { print(Self.loss(in: topic)) }
-        print("A broker that does not answer may still have a whole copy.")
+        print(
+            "A broker that is away, or a disk that is not mounted, may still have a whole copy."
+        )
         print("Copies that are damaged or come back later are deleted.")
         let count = Words.count(partitions.count, "partition")
         guard yes || Terminal.confirm("Give up all records of \(count)?") else {
@@ -27,7 +32,7 @@ extension Recover {
         }
         for partition in partitions {
             do {
-                try await client.empty(partition, at: offsets[partition] ?? 0)
+                try await client.empty(partition, at: offsets[partition] ?? firstOffset ?? 0)
             } catch {
                 Terminal.say("martlet topic: cannot recover '\(partition)'")
                 throw error
@@ -36,16 +41,21 @@ extension Recover {
         }
     }
 
+    /// The highest offset that is believed of a group: a million records a second for nine years.
+    ///
+    /// Brokers take any number that a consumer commits.
+    private static let committedMax: Int64 = 1 << 48
+
     /// Where the partitions begin: no group may take new records for ones that it has read.
-    private func firstOffsets(
+    ///
+    /// Empty if the command line says where.
+    private func highestCommits(
         of partitions: [PartitionName],
         _ client: ClusterClient
-    ) async throws -> [PartitionName: Int64] {
-        var offsets: [PartitionName: Int64] = [:]
-        for partition in partitions { offsets[partition] = firstOffset ?? 0 }
+    ) async throws -> [PartitionName: (offset: Int64, group: String)] {
         // The groups cannot be asked while their own topic is lost, and do not read it.
         let areInternal = partitions.allSatisfy { TopicName($0.topic)?.isInternal == true }
-        guard firstOffset == nil, !areInternal else { return offsets }
+        guard firstOffset == nil, !areInternal else { return [:] }
         let (groups, mayLackSome) = try await client.groupsAndGap()
         guard !mayLackSome else {
             throw ToolFailure(
@@ -57,14 +67,28 @@ extension Recover {
                     """
             )
         }
+        var highest: [PartitionName: (offset: Int64, group: String)] = [:]
         // What share groups had done was in the lost log.
         for group in groups where group.kind != .share {
             let committed = try await client.offsets(ofGroup: group.name)
             for partition in partitions {
-                offsets[partition] = max(offsets[partition] ?? 0, committed[partition]?.offset ?? 0)
+                let offset = committed[partition]?.offset ?? 0
+                guard offset <= Self.committedMax else {
+                    throw ToolFailure(
+                        .refused,
+                        """
+                        group '\(group.name)' has committed offset \(offset) for \(partition), \
+                        which is hard to believe; nothing was changed
+                        """,
+                        advice: "Say with --first-offset where to begin."
+                    )
+                }
+                if offset > highest[partition]?.offset ?? 0 {
+                    highest[partition] = (offset, group.name)
+                }
             }
         }
-        return offsets
+        return highest
     }
 
     /// What the loss of a topic's partition means to its users.
@@ -84,8 +108,9 @@ extension Recover {
             """
             Topic '\(topic)' loses these records, the messages that waited there, and how far \
             share groups were. Consumers at other offsets go on where their auto.offset.reset says.
-            Backups, mirrors and others that keep their own offsets skip new records up to where \
-            they were, unless --first-offset is above that.
+            Readers that keep their own offsets may skip new records up to where they were, unless \
+            --first-offset is above that. Backups and mirrors notice it if they have run with a \
+            release after 0.10.0 before the loss: a mirror goes on, a backup needs a new folder.
             """
         }
     }

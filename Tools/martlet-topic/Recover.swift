@@ -46,17 +46,14 @@ struct Recover: ToolCommand {
             let partitions = try await wanted(client)
             guard !partitions.isEmpty else { return print("every partition has a leader") }
             if empty { return try await beginAgain(partitions, client) }
-            var ends: [Int64] = []
-            for partition in partitions {
-                if let end = try await Self.show(partition, client) { ends.append(end) }
-            }
+            let ends = try await Self.show(partitions, client).compactMap(\.self)
             guard !ends.isEmpty else {
                 throw ToolFailure(
                     .refused,
-                    "no copy is left to start from",
+                    "there is no copy to start from now",
                     advice: """
-                        Start a broker that has one. If all are lost for ever, --empty lets the \
-                        partition begin again without records.
+                        Start a broker that has one, or mount its disk. If all are lost for ever, \
+                        --empty lets the partition begin again without records.
                         """
                 )
             }
@@ -88,7 +85,7 @@ struct Recover: ToolCommand {
         }
     }
 
-    /// The partitions that are named, or those of a topic that have no leader.
+    /// The partitions that are named, or those of a topic that have no leader; each of them once.
     private func wanted(_ client: ClusterClient) async throws -> [PartitionName] {
         var found: [PartitionName] = []
         for place in places {
@@ -107,26 +104,47 @@ struct Recover: ToolCommand {
                 found.append(PartitionName(name, partition.id))
             }
         }
-        return found
+        var seen: Set<PartitionName> = []
+        return found.filter { seen.insert($0).inserted }
     }
 
-    /// Shows what the copies of a partition hold, and gives the end of the best; nil if none does.
+    /// Shows what the copies of partitions hold; gives the end of each one's best, if it has any.
     static func show(
+        _ partitions: [PartitionName],
+        _ client: ClusterClient
+    ) async throws -> [Int64?] {
+        let brokers = try await client.survey(topics: []).brokers
+        var ends: [Int64?] = []
+        for partition in partitions { ends.append(try await show(partition, brokers, client)) }
+        return ends
+    }
+
+    /// Why a broker does not say where its copy ends.
+    private static func absence(of copy: CopyDescription, _ brokers: [BrokerDescription]) -> String
+    {
+        guard let refusal = copy.refusal else { return "does not answer" }
+        // Brokers say this of a replica that they do not have.
+        guard refusal == "not running" else { return refusal }
+        let missing = brokers.first { $0.id == copy.broker }?.condition?.missingDirectories ?? []
+        return missing.isEmpty
+            ? "runs, and finds no copy" : "runs without \(missing.joined(separator: ", "))"
+    }
+
+    private static func show(
         _ partition: PartitionName,
+        _ brokers: [BrokerDescription],
         _ client: ClusterClient
     ) async throws -> Int64? {
         let (copies, committed) = try await client.describeCopies(of: partition)
         var table = TextTable(["\(partition)", "end offset"], rightAligned: [1])
         for copy in copies {
             let end = copy.end.map { $0 == 0 ? "(empty)" : String($0) }
-            table.add([
-                "broker \(copy.broker)", end ?? "(\(copy.refusal ?? "does not answer"))",
-            ])
+            table.add(["broker \(copy.broker)", end ?? "(\(absence(of: copy, brokers)))"])
         }
         print(table.text, terminator: "")
         let best = copies.compactMap(\.end).max()
         switch best {
-        case nil: print("  no copy is left to start from")
+        case nil: print("  no copy can be read now")
         case 0?: print("  only empty copies are left: all that the others held would be lost")
         case let best?:
             print(

@@ -142,8 +142,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             let back = away.isEmpty ? "" : "Bring back broker \(Words.list(away)). "
             return Finding(
                 what: "No leader, neither read nor written: \(shortage.name).",
-                advice: "\(back)If most or all copies are lost for ever: "
-                    + "martlet topic recover \(shortage.topic)",
+                advice: "\(back)If most copies are lost for ever: "
+                    + "martlet topic recover \(shortage.topic); if all are, add --empty",
                 problem: .noLeader(topic: shortage.topic, number: shortage.partitions[0])
             )
         }
