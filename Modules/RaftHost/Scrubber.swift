@@ -287,9 +287,11 @@ final class Scrubber {
     private func note(_ finding: ScrubbedSlice.Finding, of replica: Replica, _ part: Part) {
         let text: String
         switch finding {
+        // The log has left it behind, and only its file is still there.
+        case .damage(.entryDamaged(let entry)) where entry.last < replica.log.firstIndex: return
         case .damage(let error):
             manager.metrics.scrubFoundDamage.add()
-            text = "\(error)"
+            text = Self.words(for: error, in: replica)
             replica.readFailed(error)
         case .mended(let entry):
             manager.metrics.scrubMended.add()
@@ -300,6 +302,13 @@ final class Scrubber {
         known.findingCount += 1
         if known.findings.count < ScrubProgress.findingsMax { known.findings.append(text) }
         progress[part.group] = known
+    }
+
+    private static func words(for error: RaftLogError, in replica: Replica) -> String {
+        guard case .entryDamaged(let entry) = error, entry.baseOffset < entry.nextOffset,
+            entry.nextOffset <= replica.stateMachine.firstOffset
+        else { return "\(error)" }
+        return "\(error); no harm: its records were deleted before"
     }
 }
 

@@ -313,6 +313,12 @@ import Testing
         #expect(cluster.run(ticks: 300, until: isFilled))
         #expect(cluster.replica(newcomer)?.log.logStartOffset == 3)
         #expect(cluster.run { !leader.lacksEntries })
+        // Its file is still there, and no finding any more.
+        let manager = try #require(host.manager)
+        manager.startScrubbing(every: .zero)
+        manager.scrub(1001)
+        #expect(cluster.run { manager.scrubProgress(of: 1001)?.isUnderWay == false })
+        #expect(manager.scrubProgress(of: 1001)?.findings == [])
     }
 
     @Test func `founders that follow a lost log begin at its offset, also after a crash`() throws {
