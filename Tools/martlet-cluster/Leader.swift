@@ -11,7 +11,7 @@ struct Leader: ToolCommand {
             A partition is led by its preferred leader, the first of its brokers, if nothing \
             speaks against it. After a restart leaders go back by themselves, within a minute. \
             --balance spreads the preferred leaders evenly and lets them take over at once; no \
-            data move.
+            data move. It ends with 1 if one of them has not taken over.
             """
     )
 
@@ -24,16 +24,22 @@ struct Leader: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
-            if balance {
-                try await Self.balance(client)
-            }
+            let failures = try await balance ? Self.balance(client) : 0
             let found = try await client.survey()
-            if output.isJSON(cluster) { return try Terminal.put(json: Self.rows(found)) }
-            print(Self.table(found), terminator: "")
+            if output.isJSON(cluster) {
+                try Terminal.put(json: Self.rows(found))
+            } else {
+                print(Self.table(found), terminator: "")
+            }
+            guard failures == 0 else {
+                let count = Words.count(failures, "preferred leader")
+                throw ToolFailure(.refused, "\(count) did not take over")
+            }
         }
     }
 
-    private static func balance(_ client: ClusterClient) async throws {
+    /// Spreads the leaders; gives the number of those that did not take over.
+    private static func balance(_ client: ClusterClient) async throws -> Int {
         // One plan names at most a thousand partitions.
         while true {
             let plan = try await client.plan(.leaders)
@@ -42,9 +48,22 @@ struct Leader: ToolCommand {
                 throw ToolFailure(.refused, failure.error)
             }
         }
-        let failures = try await client.electPreferredLeaders()
-        for (partition, error) in failures {
-            Terminal.say("martlet cluster: \(partition) keeps its leader: \(error)")
+        // So does one election: it is held again for as long as that helps.
+        var before = Int.max
+        while true {
+            let refusals = try await client.electPreferredLeaders()
+            let left = try await client.survey().partitionsByName.filter {
+                $1.leader != $1.replicas.first
+            }
+            let failures = refusals.filter { left[$0.partition] != nil }
+            if failures.count < left.count, left.count < before {
+                before = left.count
+                continue
+            }
+            for (partition, error) in failures {
+                Terminal.say("martlet cluster: \(partition) keeps its leader: \(error)")
+            }
+            return failures.count
         }
     }
 

@@ -96,14 +96,13 @@ struct Reassign: ToolCommand {
         _ copies: Int,
         _ client: ClusterClient
     ) async throws {
-        let topics = try await client.describe(topics: Set(partitions.map(\.topic)).sorted()).topics
+        let cluster = try await client.describe(topics: Set(partitions.map(\.topic)).sorted())
+        let described = cluster.partitionsByName
         // Copies that are only coming do not count yet.
-        let ongoing = try await client.reassignments()
+        let ongoing = try await client.reassignmentsByName()
         let counts = partitions.compactMap { name -> Int? in
-            let topic = topics.first { $0.name == name.topic }
-            let adding = ongoing.first { $0.partition == name }?.adding ?? []
-            return topic?.partitions.first { $0.id == name.partition }?.replicas
-                .count { !adding.contains($0) }
+            let adding = ongoing[name]?.adding ?? []
+            return described[name]?.replicas.count { !adding.contains($0) }
         }.filter { $0 > copies }
         guard let most = counts.max() else { return }
         let risk =
@@ -164,22 +163,22 @@ struct Reassign: ToolCommand {
             let cluster =
                 isSurveyed
                 ? try await client.survey() : try await client.describe(topics: topics)
-            let ongoing = try await client.reassignments()
+            let ongoing = try await client.reassignmentsByName()
+            let described = cluster.partitionsByName
+            let deleted = Set(cluster.topics.filter(\.isUnknown).map(\.name))
             var left: [ReassignmentWatch] = []
             for var move in moves {
                 let name = move.partition
-                let topic = cluster.topics.first { $0.name == name.topic }
-                guard let found = topic?.partitions.first(where: { $0.id == name.partition }) else {
+                guard let found = described[name] else {
                     // A broker that cannot tell yet says something else.
-                    if topic?.isUnknown == true {
+                    if deleted.contains(name.topic) {
                         failures.append((name, ToolFailure(.refused, "\(name) was deleted")))
                     } else {
                         left.append(move)
                     }
                     continue
                 }
-                let listed = ongoing.first { $0.partition == name }
-                switch move.look(listed, found, isSurveyed: isSurveyed) {
+                switch move.look(ongoing[name], found, isSurveyed: isSurveyed) {
                 case .ongoing(let state):
                     let now = progress(state, inSync: found.inSync)
                     if now != said[name] { print(now) }
@@ -237,5 +236,25 @@ struct Reassign: ToolCommand {
         if !move.adding.isEmpty { text += ", adding \(Words.list(move.adding))" }
         if !move.removing.isEmpty { text += ", removing \(Words.list(move.removing))" }
         return text
+    }
+}
+
+extension ClusterDescription {
+    /// All partitions, for those who look many of them up.
+    var partitionsByName: [PartitionName: PartitionDescription] {
+        var found: [PartitionName: PartitionDescription] = [:]
+        for topic in topics {
+            for partition in topic.partitions {
+                found[PartitionName(topic.name, partition.id)] = partition
+            }
+        }
+        return found
+    }
+}
+
+extension ClusterClient {
+    fileprivate func reassignmentsByName() async throws -> [PartitionName: ReassignmentDescription]
+    {
+        Dictionary(try await reassignments().map { ($0.partition, $0) }) { $1 }
     }
 }
