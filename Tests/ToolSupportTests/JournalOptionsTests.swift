@@ -14,4 +14,11 @@ import Testing
         let named = try JournalOptions.parse(["--host", "c1"])
         #expect(named.sources(or: machines).map(\.description) == ["the journal of c1"])
     }
+
+    @Test(arguments: ["@1781000000", "@1781000000000", "@2026-06-09T10:13:20Z"])
+    func `journalctl and the verb mean the same time`(_ text: String) {
+        #expect(JournalSource.journalTime(text) == "@1781000000")
+        #expect(JournalSource.milliseconds(text, now: 0) == 1_781_000_000_000)
+        #expect(JournalSource.milliseconds("@\(Int64.max)", now: 0) == nil)
+    }
 }

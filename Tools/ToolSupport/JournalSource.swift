@@ -49,10 +49,22 @@ public enum JournalSource: CustomStringConvertible {
         return hosts.isEmpty ? [.local(since: since)] : hosts.map { .host($0, since: since) }
     }
 
-    /// A time in journalctl's words: it knows dates in another form only.
+    /// A time in journalctl's words: it knows dates in another form only, and no milliseconds.
     public static func journalTime(_ text: String) -> String {
-        guard text.hasPrefix("@"), text.contains("-") else { return text }
-        return TimeText.milliseconds(text, now: 0).map { "@\($0 / 1_000)" } ?? text
+        guard text.hasPrefix("@") else { return text }
+        return milliseconds(text, now: 0).map { "@\($0 / 1_000)" } ?? text
+    }
+
+    /// Reads a time as ``TimeText`` does, but a number of up to 11 digits as journalctl does: as
+    /// seconds.
+    ///
+    /// - Returns: milliseconds since 1970; nil for other words, and after the year 5000.
+    public static func milliseconds(_ text: String, now: Int64) -> Int64? {
+        let secondsMax: Int64 = 99_999_999_999
+        guard let time = TimeText.milliseconds(text, now: now), time / 1_000 <= secondsMax else {
+            return nil
+        }
+        return text.contains("-") || time > secondsMax ? time : time * 1_000
     }
 
     private static func journalctl(_ since: String) -> [String] {
@@ -78,7 +90,8 @@ public enum JournalSource: CustomStringConvertible {
 
     /// Runs a program and reads its stdout; its stderr is the terminal's.
     private func run(_ arguments: [String], _ take: (JournalEntry) -> Void) throws {
-        guard let pipe = popen(Self.quoted(arguments), "re") else {
+        // ssh would take what is piped in for `--file -`.
+        guard let pipe = popen(Self.quoted(arguments) + " </dev/null", "re") else {
             throw ToolFailure(.refused, "no shell can be run: \(String(cString: strerror(errno)))")
         }
         Self.readAll(fileno(pipe), take)

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Glibc
 import JournalHistory
 import KafkaClient
 import Model
@@ -16,7 +15,8 @@ struct Audit: ToolCommand {
         discussion: """
             Reads the journals of brokerd and controllerd, and compares what they tell of changes \
             with what the controllers keep themselves. What is only there, or otherwise, is \
-            marked, and the status is 1 then. It reads this machine's journal, and by ssh those \
+            marked, and the status is 1 then. If the controllers cannot be asked, it shows the \
+            journals and ends with 69. It reads this machine's journal, and by ssh those \
             of the cluster's other machines, unless journals are named. What is in a journal that \
             is not read looks as if it was missing. Times are this machine's.
             """
@@ -63,13 +63,13 @@ struct Audit: ToolCommand {
             tell(lines, isCompared: known != nil)
         }
         if lines.contains(where: { $0.flaw != nil }) { throw ExitCode(ToolStatus.refused.rawValue) }
+        // Otherwise it would look as if nothing had been hidden.
+        if known == nil { throw ExitCode(ToolStatus.unreachable.rawValue) }
     }
 
     /// How far to look back, in milliseconds since 1970; nil for words that only journalctl knows.
     private var start: Int64? {
-        var now = timespec()
-        clock_gettime(CLOCK_REALTIME, &now)
-        return TimeText.milliseconds(journals.since, now: Int64(now.tv_sec) * 1_000)
+        JournalSource.milliseconds(journals.since, now: Terminal.wallClockMilliseconds)
     }
 
     /// What the controllers know, and the cluster's machines if their journals are to be read.

@@ -51,7 +51,7 @@ struct Install: ToolCommand {
     @Option(help: ArgumentHelp("Where the units' drop-ins go.", valueName: "dir"))
     var units = "/etc/systemd/system"
 
-    @Flag(help: "Replace other keys without asking.")
+    @Flag(help: "Replace other keys, and longer lists of revoked ones, without asking.")
     var yes = false
 
     /// `--etc` as a whole path, because the daemons do not run in the current folder.
@@ -76,6 +76,7 @@ struct Install: ToolCommand {
                 throw ToolFailure(.refused, "nothing was changed")
             }
         }
+        if !yes { try askAboutRevoked(files, in: tls) }
         // Otherwise a renewal would open the keys to the daemons' group again.
         let asCredentials =
             try credentials
@@ -117,6 +118,23 @@ struct Install: ToolCommand {
             Terminal.put("now restart the daemons here: \(restart)\n")
         } else {
             Terminal.put("now: systemctl reload brokerd (controllerd)\n")
+        }
+    }
+
+    /// Asks before an old copy of the folder lets revoked certificates in again.
+    private func askAboutRevoked(_ files: [(name: String, text: String)], in tls: String) throws {
+        var lacking: Set<String> = []
+        for (name, text) in files where name.hasSuffix("-revoked") {
+            let installed = RevokedList.serials(in: try SmallFiles.read("\(tls)/\(name)") ?? "")
+            lacking.formUnion(installed.subtracting(RevokedList.serials(in: text)))
+        }
+        guard !lacking.isEmpty else { return }
+        let count = Words.count(lacking.count, "certificate")
+        Terminal.say(
+            "\(folder) may be an old copy: it lacks \(count) that \(tls) lists as revoked."
+        )
+        guard Terminal.confirm("Let them in again?") else {
+            throw ToolFailure(.refused, "nothing was changed")
         }
     }
 

@@ -30,6 +30,12 @@ struct Renew: ToolCommand {
 
     @OptionGroup var options: StoreOptions
 
+    func validate() throws {
+        guard (0...36_500).contains(within ?? 0) else {
+            throw ValidationError("--within must be from 0 to 36500")
+        }
+    }
+
     func perform() async throws {
         let store = try CertificateStore(options, days: validity.days)
         let machines = try store.machines()

@@ -16,7 +16,9 @@ struct Status: ToolCommand {
             each other. That goes through the brokers' port for clients, and needs the right to \
             describe the cluster. At the addresses that are given, and where a daemon does not \
             tell, it looks at the certificate that the port shows. It ends with 1 if a \
-            certificate has ended or soon will, or if one that is installed or in use is revoked.
+            certificate has ended or soon will, if one that is installed or in use is revoked, or \
+            if a file or a given address shows none. It ends with 69 if no broker answers and no \
+            certificate is found.
             """
     )
 
@@ -44,6 +46,8 @@ struct Status: ToolCommand {
     func perform() async throws {
         let now = Terminal.wallClockMilliseconds / 1_000
         var rows = files(now)
+        // Daemons may have no certificates, but these have to.
+        let expected = Set(rows.map(\.place) + address.compactMap { Address($0)?.description })
         let (daemons, addresses) = await askDaemons()
         rows += daemons.flatMap { CertificateRow.rows(of: $0, now) }
         let answers = await withTaskGroup(of: CertificateRow.self) { group in
@@ -62,14 +66,23 @@ struct Status: ToolCommand {
         rows += answers.sorted { $0.place < $1.place }
         let revoked = revokedSerials()
         for index in rows.indices {
-            rows[index].isRevoked = rows[index].serial.map { revoked.contains(Self.plain($0)) }
+            rows[index].isRevoked = rows[index].serial.map {
+                revoked.contains(RevokedList.serial($0))
+            }
         }
         if output.isJSON(cluster) {
             try Terminal.put(json: rows)
         } else {
             show(rows)
         }
-        if rows.contains(where: needsCare) { throw ExitCode(ToolStatus.refused.rawValue) }
+        if rows.contains(where: {
+            needsCare($0) || $0.problem != nil && expected.contains($0.place)
+        }) {
+            throw ExitCode(ToolStatus.refused.rawValue)
+        }
+        if daemons.isEmpty, rows.allSatisfy({ $0.problem != nil }) {
+            throw ExitCode(ToolStatus.unreachable.rawValue)
+        }
     }
 
     /// Whether somebody has to do something about a certificate.
@@ -85,18 +98,11 @@ struct Status: ToolCommand {
             "\(store.out)/authorities/clients/revoked", "\(store.out)/authorities/peers/revoked",
             "\(etc)/tls/client-revoked", "\(etc)/tls/peer-revoked",
         ]
-        let lines = lists.compactMap { try? SmallFiles.read($0) }
-            .flatMap { $0.split(separator: "\n") }
-        return Set(lines.map(Self.plain).filter { !$0.isEmpty })
-    }
-
-    /// The serial number that a text begins with, in one spelling.
-    private static func plain(_ text: some StringProtocol) -> String {
-        text.prefix(while: \.isHexDigit).drop { $0 == "0" }.lowercased()
+        return Set(lists.compactMap { try? SmallFiles.read($0) }.flatMap(RevokedList.serials))
     }
 
     private func show(_ rows: [CertificateRow]) {
-        guard !rows.isEmpty else { return Terminal.put("there are no certificates\n") }
+        guard !rows.isEmpty else { return Terminal.put("no certificate was found\n") }
         var table = TextTable(["where", "of", "ends", "days"], rightAligned: [3])
         for row in rows {
             let left = row.daysLeft.map { $0 < 0 ? "ended" : "\($0)" } ?? "-"

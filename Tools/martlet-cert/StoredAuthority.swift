@@ -22,6 +22,10 @@ struct StoredAuthority {
         let key = try SmallFiles.read(keyPath)
         if let text = try SmallFiles.read(certificatePath) {
             guard let key else { throw Self.missing(keyPath) }
+            // The machines would get an empty list, and let everybody in again.
+            guard try SmallFiles.read("\(folder)/revoked") != nil else {
+                throw Self.missing("\(folder)/revoked")
+            }
             authority = try certificates(of: folder) {
                 try CertificateAuthority(
                     certificate: Certificate(pem: text),
@@ -49,7 +53,7 @@ struct StoredAuthority {
         ToolFailure(
             .refused,
             "\(path) is missing, without which nothing can be signed",
-            advice: "If you keep it elsewhere, put it there for as long as this takes."
+            advice: "If you keep the authorities elsewhere, put their whole folder there for now."
         )
     }
 
@@ -107,7 +111,10 @@ struct StoredAuthority {
     func revoke(_ certificates: [Certificate]) throws {
         guard !certificates.isEmpty else { return }
         let lines = certificates.map { "\($0.serial)  # \($0.commonName)\n" }.joined()
-        try SmallFiles.write(try revoked + lines, to: "\(folder)/revoked", mode: 0o644)
+        // After a change by hand the last line may lack its end.
+        let old = try revoked
+        let text = old + (old.isEmpty || old.utf8.last == UInt8(ascii: "\n") ? "" : "\n") + lines
+        try SmallFiles.write(text, to: "\(folder)/revoked", mode: 0o644)
     }
 
     private static let revokedHead = "# Serial numbers of certificates that are refused.\n"

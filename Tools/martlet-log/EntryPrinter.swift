@@ -117,8 +117,8 @@ struct EntryPrinter {
         guard let bytes else { return "null" }
         // The controllers' log also holds what the passwords of users are checked with.
         if let text = String(validating: bytes, as: UTF8.self).map(SecretBytes.hidden) {
-            let isPlain = text.unicodeScalars.allSatisfy { $0.value >= 32 && $0.value != 127 }
-            if isPlain {
+            // Any producer can choose it.
+            if printable(text) == text {
                 var quoted = "\""
                 for letter in text {
                     if letter == "\"" || letter == "\\" { quoted.append("\\") }

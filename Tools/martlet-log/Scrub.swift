@@ -134,7 +134,7 @@ struct Scrub: ToolCommand {
         print(table.text, terminator: "")
         for host in hosts {
             for finding in host.copies.flatMap(\.findings) {
-                print("  broker \(host.id): \(finding)")
+                print("  broker \(host.id): \(printable(finding))")
             }
         }
         return isWhole

@@ -46,7 +46,7 @@ struct Verify: ToolCommand {
 
     /// Prints a line for people.
     func say(_ line: String) {
-        if !output.isJSON { print(line) }
+        if !output.isJSON { print(printable(line)) }
     }
 
     private func verify(_ inspectors: [LogInspector], _ found: inout VerificationJSON) {

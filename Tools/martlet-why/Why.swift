@@ -84,7 +84,7 @@ struct Why: ToolCommand {
         print(
             """
             a transaction holds up readers, \(JournalClock.full(entry.time))
-              \(entry.host) \(entry.identifier): \(entry.message)
+              \(printable(entry.line))
               do: martlet txn describe --partition \(topic)/\(number)
 
             """
@@ -130,10 +130,10 @@ struct Why: ToolCommand {
         head += "\(move.to.node), \(JournalClock.full(move.to.entry.time))"
         if let gap = move.leaderless { head += ", \(JournalClock.span(gap)) without a leader" }
         print(head)
-        print("  why: \(move.cause)")
+        print("  why: \(printable(move.cause))")
         for entry in move.evidence {
             let time = JournalClock.time(entry.time)
-            print("  \(time) \(entry.host) \(entry.identifier): \(printable(entry.message))")
+            print("  \(time) \(printable(entry.line))")
         }
     }
 }
@@ -157,6 +157,11 @@ private struct MoveJSON: Encodable {
         to = move.to.node
         leaderlessMilliseconds = move.leaderless.map { $0 / 1_000 }
         cause = move.cause
-        evidence = move.evidence.map { "\($0.host) \($0.identifier): \($0.message)" }
+        evidence = move.evidence.map(\.line)
     }
+}
+
+extension JournalEntry {
+    /// Who said what; clients choose parts of it, such as a transactional id.
+    fileprivate var line: String { "\(host) \(identifier): \(message)" }
 }

@@ -1,0 +1,71 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    /// Verbs that judge what they read, without a cluster.
+    @Suite("Verbs that read journals and certificates")
+    struct ReadingVerbTests {
+        /// Runs a line of the shell in which `$verb` is a verb, in a folder of its own.
+        private func run(_ verb: String, _ line: String, input: String? = nil) async throws
+            -> CommandResult
+        {
+            let folder = try Places.makeDirectory("reading")
+            defer { Places.remove(folder) }
+            let script = "verb='\(try Places.product("martlet-\(verb)"))'; \(line)"
+            return try await runCommand("sh", ["-ec", script], input: input, in: folder)
+        }
+
+        private static let nobody = "--bootstrap 127.0.0.1:1 --timeout 0.2"
+        private static let store = "$verb init --broker 1=b1 --client a --client b --out s"
+
+        @Test func `an audit that has compared nothing is no success`() async throws {
+            let audit = try await run("audit", "$verb --file /dev/null \(Self.nobody)")
+            #expect(audit.exit == .status(69), "\(audit.report)")
+        }
+
+        @Test func `a status that could not look is no success`() async throws {
+            let status = "$verb status --etc . --out s \(Self.nobody)"
+            #expect(try await run("cert", status).exit == .status(69))
+            for line in [
+                "echo junk > s/machines/b1/peer.crt; \(status)", "\(status) 127.0.0.1:1",
+            ] {
+                let found = try await run("cert", "\(Self.store); \(line)")
+                #expect(found.exit == .status(1), "\(found.report)")
+            }
+        }
+
+        @Test(arguments: [
+            // Only the keys of the authority were brought back.
+            "rm s/authorities/clients/revoked; ! $verb renew --out s",
+            // The list was changed by hand.
+            "printf '# mine' >> s/authorities/clients/revoked; $verb revoke b --out s; "
+                + "grep '^[0-9a-fA-F]*  # b' s/machines/b1/client-revoked",
+            // An old copy of the machine's folder is installed.
+            "$verb install s/machines/b1 --etc e || true; $verb install old --etc e || true; "
+                + "grep '# a' e/tls/client-revoked",
+        ])
+        func `no revocation is lost`(_ line: String) async throws {
+            let revoke = "\(Self.store); cp -r s/machines/b1 old; $verb revoke a --out s"
+            let kept = "grep '# a' s/machines/b1/client-revoked"
+            let result = try await run("cert", "\(revoke); \(line); \(kept)", input: "")
+            #expect(result.isSuccess, "\(result.report)")
+        }
+
+        @Test func `what a client has chosen does not steer the terminal of why`() async throws {
+            let journal = """
+                __REALTIME_TIMESTAMP=1781000000000000
+                SYSLOG_IDENTIFIER=brokerd
+                MESSAGE_ID=cbcc754fb3824d789f7da9eed4ff7626
+                MARTLET_TOPIC=t
+                MARTLET_PARTITION=0
+                MESSAGE=transaction x\u{1b}[2J is open
+
+                """
+            let why = try await run("why", "$verb t/0 --file -", input: journal)
+            #expect(
+                why.output.contains(" is open") && !why.output.contains("\u{1b}"),
+                "\(why.report)"
+            )
+        }
+    }
+}
