@@ -36,7 +36,8 @@ extension GroupLog: LogStorage {
         return term
     }
 
-    /// Whether clients read from this replica; if not, its batches do not fill the page cache.
+    /// Whether clients read from this replica; if not, its batches fill neither memory nor the page
+    /// cache.
     public var hasReaders: Bool {
         get { store.hasReaders.load(ordering: .relaxed) }
         set { store.hasReaders.store(newValue, ordering: .relaxed) }

@@ -473,6 +473,8 @@ public final class GroupLog {
             fetched.removeAll { $0.first <= last }
             passed = nil
         }
+        let surplus = tail.heldBytes - tails.unreadBytesMax
+        if surplus > 0, !hasReaders { tails.remove(tail.drop(below: applied, atLeast: surplus)) }
         tails.evict()
     }
 

@@ -72,6 +72,7 @@ public final class LogDirectory: Sendable {
             ?? (0..<shards.count).map { _ in
                 TailCache(
                     bytesMax: writer.options.tailCacheBytes / shards.count,
+                    unreadBytesMax: writer.options.unreadTailBytesMax,
                     gauge: writer.options.metrics.tailCacheBytes
                 )
             }

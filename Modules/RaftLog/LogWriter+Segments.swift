@@ -11,6 +11,8 @@ struct SegmentBacklog: Sendable {
     var partBytes = 0
     /// How many bytes wait in the groups' stores.
     var waitingBytes = 0
+    /// How many groups these belong to.
+    var waitingGroupCount = 0
     /// How many files of segments wait for a sync.
     var dirtyFileCount = 0
     /// Whether a turn of the segments' thread is queued or under way.
@@ -31,6 +33,9 @@ struct SegmentBacklog: Sendable {
     /// After so many bytes of one group others have their turn.
     static let pieceBytesMax = 4 << 20
 
+    /// So many bytes for each group that waits are enough for large writes.
+    private static let groupBytesMin = 2 << 20
+
     /// If so many groups wait, everything is written less often: each of them costs two writes,
     /// however little it has.
     private static let groupCountMax = 64
@@ -38,6 +43,13 @@ struct SegmentBacklog: Sendable {
     private static let passesMax = 3
 
     var bytes: Int { partBytes + waitingBytes }
+
+    /// From so many bytes on segments are written; at most `limit`.
+    ///
+    /// The sooner that is, the more of them are still in the processor's caches.
+    func flushBytes(atMost limit: Int) -> Int {
+        min(limit, max(1, waitingGroupCount) * Self.groupBytesMin)
+    }
 
     /// Whether everything is to be written now; to be asked about once a second.
     mutating func isAllDue() -> Bool {
@@ -47,8 +59,9 @@ struct SegmentBacklog: Sendable {
 
     /// Whether a turn must be queued, which counts as queued then.
     ///
-    /// - Parameter bytesMin: fewer bytes wait for company, unless all are wanted.
-    mutating func beginsTurn(from bytesMin: Int) -> Bool {
+    /// - Parameter limit: so many bytes never wait for company.
+    mutating func beginsTurn(from limit: Int) -> Bool {
+        let bytesMin = flushBytes(atMost: limit)
         guard !hasTurn, !hasNoRoom, bytes > 0, isAllWanted || bytes >= bytesMin else {
             return false
         }
@@ -229,6 +242,7 @@ extension LogWriter {
         if waiting.isEmpty { waitingBytes = 0 }
         let (begins, wakes) = segmentBacklog.withLock { backlog in
             backlog.waitingBytes = waitingBytes
+            backlog.waitingGroupCount = waiting.count
             backlog.dirtyFileCount = segments.dirtyFileCount
             let isEnough = backlog.bytes <= options.segmentBacklogBytesMax / 2
             let wakes = backlog.isWriterWaiting && (isEnough || backlog.hasNoRoom)
@@ -303,7 +317,7 @@ extension LogWriter {
     private func needsSegmentTurn() -> Bool {
         segmentBacklog.withLock { backlog in
             let bytes = backlog.partBytes + (waiting.isEmpty ? 0 : waitingBytes)
-            let isTooMuch = bytes > options.segmentFlushBytes / 2
+            let isTooMuch = bytes > backlog.flushBytes(atMost: options.segmentFlushBytes) / 2
             backlog.hasTurn =
                 roundLeft > 0 || (!backlog.hasNoRoom && (backlog.isAllWanted || isTooMuch))
             let isEnough =

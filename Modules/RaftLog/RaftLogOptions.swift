@@ -13,13 +13,18 @@ public struct RaftLogOptions: Sendable {
     public var segmentStepBytesMax = 32 << 20
     /// How many bytes of recent payloads are kept in memory for reading; default 64 MiB.
     public var tailCacheBytes = 64 << 20
+    /// How many of them one log may have that no client reads; default 2 MiB.
+    ///
+    /// They are for the first moments after a change of leaders. More would take memory from the
+    /// logs that are read, and memory that is used again soon is still in the processor's caches.
+    public var unreadTailBytesMax = 2 << 20
     /// The largest frame in bytes: what is written for one sync; default 8 MiB.
     public var frameBytesMax = 8 << 20
     /// How many durable bytes may wait for being written to segments before the writer waits, too;
     /// default 64 MiB.
     ///
-    /// From a quarter of it on they are written, until there are half as many. The newest of them
-    /// are in memory anyway, and a thousand busy groups write larger pieces.
+    /// From a quarter of it on they are written, until there are half as many: so a thousand busy
+    /// groups write larger pieces. A few groups do not wait for so much.
     public var segmentBacklogBytesMax = 64 << 20
     /// Whether fewer of them wait for ``LogDirectory/tryAgain()``, so that small entries of a group
     /// become one large write; otherwise they are written as soon as the writer has nothing to do.

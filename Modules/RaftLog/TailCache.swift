@@ -12,6 +12,8 @@ final class TailCache: @unchecked Sendable {
     // `@unchecked Sendable`: the directory carries it between threads, but only `GroupLog`s touch
     // it, and all that get the same cache belong to one event loop.
     private let bytesMax: Int
+    /// See ``RaftLogOptions/unreadTailBytesMax``.
+    let unreadBytesMax: Int
     private let metric: GaugeMetric
     private var gauge: GaugePart
     private(set) var bytes = 0
@@ -21,8 +23,9 @@ final class TailCache: @unchecked Sendable {
     /// follows this link.
     let sentinel = TailLink()
 
-    init(bytesMax: Int, gauge: GaugeMetric) {
+    init(bytesMax: Int, unreadBytesMax: Int, gauge: GaugeMetric) {
         self.bytesMax = bytesMax
+        self.unreadBytesMax = unreadBytesMax
         metric = gauge
         // Caches of several loops are counted together, with each append.
         self.gauge = GaugePart(gauge, step: 64 << 10)
@@ -71,7 +74,7 @@ final class TailCache: @unchecked Sendable {
     func separate(_ count: Int, _ link: TailLink) -> TailCache {
         remove(count)
         link.unlink()
-        let own = TailCache(bytesMax: bytesMax, gauge: metric)
+        let own = TailCache(bytesMax: bytesMax, unreadBytesMax: unreadBytesMax, gauge: metric)
         own.add(count, link)
         return own
     }

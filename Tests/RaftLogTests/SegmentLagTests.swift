@@ -98,6 +98,18 @@ import Testing
         #expect(syncs == 4)
     }
 
+    @Test func `a few groups wait for less company than many`() {
+        var backlog = SegmentBacklog()
+        func begins(groups: Int, mebibytes: Int) -> Bool {
+            (backlog.waitingGroupCount, backlog.waitingBytes) = (groups, mebibytes << 20)
+            backlog.hasTurn = false
+            return backlog.beginsTurn(from: 16 << 20)
+        }
+        #expect(!begins(groups: 1, mebibytes: 1) && begins(groups: 1, mebibytes: 2))
+        #expect(!begins(groups: 4, mebibytes: 7) && begins(groups: 4, mebibytes: 8))
+        #expect(!begins(groups: 1000, mebibytes: 15) && begins(groups: 1000, mebibytes: 16))
+    }
+
     @Test func `small entries wait for company and become one write`() throws {
         var options = Harness.options
         options.delaysSegments = true

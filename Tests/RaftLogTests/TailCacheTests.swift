@@ -52,6 +52,22 @@ import Testing
         #expect(cache.bytes <= options.tailCacheBytes)
     }
 
+    @Test(arguments: [false, true])
+    func `a log that no client reads keeps few entries that are applied`(hasReaders: Bool) throws {
+        var options = Harness.options
+        options.unreadTailBytesMax = 3_500
+        let harness = try Harness(options: options)
+        let log = try harness.create(1001)
+        log.hasReaders = hasReaders
+        for _ in 0..<20 { try harness.append(log, term: 1, [makeBatch(bytes: 300)]) }
+        log.releaseTail(upTo: 10)
+        #expect(log.isInMemory(11) && log.isInMemory(10) == hasReaders)
+        log.releaseTail(upTo: 20)
+        #expect(log.isInMemory(18) && log.isInMemory(17) == hasReaders)
+        #expect(harness.directory.tails[0].bytes == log.tail.heldBytes)
+        #expect(try harness.readAll(log).count == 20)
+    }
+
     @Test func `a log whose replica has ended has no part in the memory of the others`() throws {
         let harness = try Harness()
         let cache = harness.directory.tails[0]

@@ -95,6 +95,7 @@ final class SimulatedHost {
         options.segmentStepBytesMin = 4 << 10
         options.segmentStepBytesMax = 8 << 10
         options.tailCacheBytes = 8 << 10
+        options.unreadTailBytesMax = 3 << 10
         options.dirtyFilesMax = 8
         options.referencedBytesMin = 400
         options.reusedFileBytesMin = 1
