@@ -168,7 +168,7 @@ extension MetadataCommand {
     fileprivate var isUrgentOnFullDisk: Bool {
         switch self {
         case .deleteTopic, .replicasPurged, .setTopicConfigs: true
-        case .registerBroker, .brokerOnline, .brokerOffline: true
+        case .registerBroker, .brokerOnline, .brokerOffline, .logReached, .replaceReplicas: true
         case .controllersFounded, .placeController, .removeController, .controllersChanged: true
         default: false
         }

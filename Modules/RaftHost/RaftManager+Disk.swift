@@ -182,7 +182,7 @@ extension RaftManager {
     private func moveLeadersToRoom(from storage: StorageDirectory) {
         for replica in table.replicas
         where replica.storage === storage && replica.leadership.isConfirmed
-            && replica.stateMachine.holdsClientRecords
+            && (replica.stateMachine.holdsClientRecords || replica.id == .metadata)
         {
             let roomy = replica.voters.filter { hasRoom(on: $0, for: replica) }
             guard replica.hasRoomOnMajority,

@@ -38,6 +38,8 @@ final class GroupStore: @unchecked Sendable {
     var repeatedPlace = 0
     /// How many of its last frames in a row brought enough for references.
     var largeFrameCount = 0
+    /// The beginning of the log that a frame has said again, for segments that were left behind.
+    var repeatedStart: LogIndex?
     /// Entries that recovery could not give back whole.
     var damagedEntries: [DamagedEntry] = []
     /// Whether recovery has missed files with batches, or parts of them: what they held is not

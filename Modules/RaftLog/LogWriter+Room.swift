@@ -54,7 +54,13 @@ extension LogWriter {
             let place = store.state.start
             let removed: Completion = { result in
                 guard case .success = result else { return }
+                store.repeatedStart = place.index
                 self.remove(before: place, of: store, leftBehind: firsts)
+            }
+            // Files that could not be removed must not cost a frame at every try.
+            guard store.repeatedStart != place.index else {
+                removed(.success(()))
+                continue
             }
             // One damaged frame must not bring the old beginning back: so another one follows it.
             put(WriteItem(change: .forgetPrefix(store, place), completion: removed))

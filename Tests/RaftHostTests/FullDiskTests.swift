@@ -9,14 +9,16 @@ import Testing
 /// Leaders and followers on disks that are full, and more copies than a majority.
 @Suite struct FullDiskTests {
     /// Three hosts that look at their disks, and one group.
-    private func started() throws -> (HostCluster, leader: HostCluster.Host) {
+    private func started(_ group: RaftGroupID = 1001) throws -> (
+        HostCluster, leader: HostCluster.Host
+    ) {
         let cluster = HostCluster(hosts: 3)
-        try cluster.startGroup()
+        try cluster.startGroup(group)
         for host in cluster.hosts {
             let reserve = DiskReserve(in: "/data", bytes: 0, host.files)
             host.manager?.watchDisk(DiskLimits(), reserve: reserve, on: host.reader)
         }
-        return (cluster, try #require(cluster.waitForLeader()))
+        return (cluster, try #require(cluster.waitForLeader(group)))
     }
 
     private func fill(_ host: HostCluster.Host) { host.files.setCapacity(host.files.usedBytes) }
@@ -62,6 +64,13 @@ import Testing
         #expect(cluster.run { old.machines[1001]?.texts.count == 20 })
         #expect(old.manager?.diskState == .ample)
         #expect(old.failure == nil)
+    }
+
+    @Test func `the leader of the metadata leaves a full disk, too`() throws {
+        let (cluster, old) = try started(.metadata)
+        for host in cluster.hosts { host.machines[.metadata]?.holdsClientRecords = false }
+        fill(old)
+        #expect(cluster.run { cluster.leaders(.metadata).first.map { $0 !== old } ?? false })
     }
 
     @Test func `a leader refuses records while most of its followers have no room`() throws {
