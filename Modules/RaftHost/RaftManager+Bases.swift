@@ -170,7 +170,8 @@ extension RaftManager {
         guard let mark = answer.chain, fetch.mark ?? mark == mark else {
             return replica.endBaseFetch()
         }
-        let needed = min(replica.stateMachine.cleanedEndNeeded, replica.log.learntEndOffset)
+        // Not the end of what was learnt here: damage may have hidden that.
+        let needed = min(replica.stateMachine.cleanedEndNeeded, replica.log.entriesStartOffset)
         guard fetch.snapshot != nil || learntEnd >= needed else { return replica.endBaseFetch() }
         if fetch.keepsSound {
             // It may lack deletions of what is here, or have what was deleted here.

@@ -154,6 +154,19 @@ import Testing
         #expect(driver.group?.members["a"]?.target.count == 100)
     }
 
+    @Test(arguments: [false, true])
+    func `without room for more, the partitions of a leaver go to others`(failsOver: Bool) throws {
+        let driver = ModernGroupDriver(partitions: 100) { $0.partitionBytesMax = Self.limit / 2 }
+        for id in ["a", "b"] { try driver.answer(ModernGroupDriver.joining(id)) }
+        driver.wait(milliseconds: 2_000)
+        #expect(driver.group?.members["a"]?.target.count == 50)
+        if failsOver { driver.failOver() }
+        driver.world.topics.set("t", partitions: 20_000)
+        try driver.answer(MemberHeartbeat(memberID: "b", epoch: -1))
+        driver.wait(milliseconds: 12_000)
+        #expect(driver.group?.members["a"]?.target.count == 100)
+    }
+
     @Test func `the topics that patterns match take room`() {
         let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
         for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }

@@ -22,6 +22,8 @@ struct AssignmentPlanning: Sendable {
     var handOverEnd = NIODeadline.distantPast
     /// For how many partitions the group has got room; it keeps that while members come and go.
     var partitionCount = 0
+    /// How many partitions of each topic the newest targets have.
+    var assigned: [TopicID: Int32] = [:]
 }
 
 /// A pattern that members of a group subscribe with.
@@ -52,7 +54,7 @@ struct AssignmentTask: Sendable {
     let assignor: GroupAssignor
     let members: [String: ModernMember]
     let patterns: [String: [String]]
-    let topics: [GroupTopic]
+    var topics: [GroupTopic]
 
     /// How many partitions its topics have.
     var partitionCount: Int { topics.reduce(0) { $0 + Int($1.partitionCount) } }
@@ -156,12 +158,42 @@ extension ModernGroup {
         (planning.notBefore, planning.notBeforeAfterLeave) = (time, time)
     }
 
+    /// Notes which partitions are assigned; they stay so when their members leave.
+    mutating func noteAssigned(_ targets: some Sequence<Set<GroupPartition>>) {
+        var counts: [TopicID: Int32] = [:]
+        for one in targets.joined() {
+            counts[one.topic] = max(counts[one.topic] ?? 0, one.partition + 1)
+        }
+        planning.assigned = counts
+    }
+
+    /// A task that finds no room, cut down to the partitions that are assigned already; nil if
+    /// the members are the same, so that there is nothing to do for these.
+    ///
+    /// The whole task stays due.
+    mutating func withoutGrowth(_ task: AssignmentTask) -> AssignmentTask? {
+        var smaller = task
+        smaller.topics = task.topics.compactMap { topic in
+            planning.assigned[topic.id].map {
+                GroupTopic(
+                    id: topic.id,
+                    name: topic.name,
+                    partitionCount: min($0, topic.partitionCount)
+                )
+            }
+        }
+        guard epoch > stamp.epoch, !smaller.topics.isEmpty else { return nil }
+        planning.isDue = true
+        return smaller
+    }
+
     /// Takes new targets; members that have joined meanwhile get theirs with the next ones.
     mutating func finishAssignment(_ outcome: AssignmentTask.Outcome, _ context: GroupContext) {
         planning.isUnderWay = false
         // All members have left meanwhile.
         guard outcome.epoch >= stamp.epoch, !members.isEmpty else { return }
         planning.partitionCount = outcome.targets.values.reduce(0) { $0 + $1.count }
+        noteAssigned(outcome.targets.values)
         let changed = members.filter { $1.target != outcome.targets[$1.number] ?? [] }
         guard outcome.epoch > stamp.epoch || !changed.isEmpty else { return }
         stamp.timestamp = context.now.unixMilliseconds

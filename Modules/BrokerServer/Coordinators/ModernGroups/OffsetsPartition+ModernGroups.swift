@@ -234,8 +234,9 @@ extension OffsetsPartition {
         if !live.isMatching, let pattern = live.group.patternToMatch(context) {
             awaitTurn(for: pattern, of: live)
         }
-        guard let task = live.group.beginAssignment(context) else { return }
-        guard takeRoom(growth(of: live.group, by: task), of: .members, for: live.group.id) else {
+        guard let whole = live.group.beginAssignment(context) else { return }
+        let hasRoom = takeRoom(growth(of: live.group, by: whole), of: .members, for: live.group.id)
+        guard let task = hasRoom ? whole : live.group.withoutGrowth(whole) else {
             return live.group.postponeAssignment(until: context.now.uptime + Self.pauseWithoutRoom)
         }
         live.group.planning.partitionCount = task.partitionCount
@@ -318,12 +319,13 @@ extension OffsetsPartition {
     /// Makes a live group of what is stored under a name, if that is no classic group.
     func loadModern(_ id: String) {
         guard let image = store.groups[id]?.modern else { return }
-        let group = ModernGroup(
+        var group = ModernGroup(
             id: id,
             image: image,
             settings: settings,
             context(of: id, image.kind)
         )
+        group.noteAssigned(group.members.values.map(\.target))
         modern[id] = LiveModernGroup(group)
         modernWakeAt = min(modernWakeAt, group.wakeAt)
     }
