@@ -130,7 +130,7 @@ extension ClusterController {
         let order = RecoverReplicaRequest(
             group: info.group,
             node: best.node,
-            continueAfter: max(known, newest)
+            continueAfter: LostPartition.term(after: max(known, newest), at: clock.unixMilliseconds)
         )
         let target = InterBrokerTarget(id: broker.id.rawValue, address: broker.peerAddress)
         do throws(InterBrokerError) {

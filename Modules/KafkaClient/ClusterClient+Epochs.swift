@@ -84,8 +84,7 @@ extension ClusterClient {
             // without records may be made by the cleaning itself.
             let start = try await self.offset(of: name, at: .earliest)
             if start < min(end, offset),
-                let batches = try? await peek([(name, start)], bytesMax: 32 << 10)[name]?.get(),
-                let first = batches.first(where: { $0.header.recordCount > 0 }),
+                let first = try await firstBatch(of: name, from: start),
                 first.epoch > epoch, first.header.baseOffset.rawValue < offset
             {
                 return .success(start)
@@ -97,6 +96,19 @@ extension ClusterClient {
             case .unsupported, .refused(.clusterAuthorizationFailed, _): return .success(nil)
             default: return .failure(error)
             }
+        }
+    }
+
+    /// The first batch with records; nil if it is not to be had, also not by another try.
+    private func firstBatch(
+        of name: PartitionName,
+        from start: Int64
+    ) async throws(KafkaClientError) -> FetchedBatch? {
+        switch await peek([(name, start)], bytesMax: 32 << 10)[name] {
+        case .success(let batches): return batches.first { $0.header.recordCount > 0 }
+        case .failure(.refused(.corruptMessage, _)): return nil
+        case .failure(let error) where error.isRetriable: throw error
+        case .failure, nil: return nil
         }
     }
 }

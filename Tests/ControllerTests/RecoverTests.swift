@@ -100,7 +100,7 @@ import Testing
         #expect(world.brokers[1].alone.isEmpty, "so far it was only asked")
         request.recovers = true
         #expect(try await world.controller.recoverPartition(request).errorCode == 0)
-        #expect(world.brokers[1].alone[1001] ?? 0 >= 5, "in a later term than any copy knows")
+        #expect(world.brokers[1].alone[1001] ?? 0 > 1_000_000, "later than the lost copies, too")
         let info = try #require(world.log.store.metadata.partition(1001)?.info)
         let kept = NodeID(owner: 1, incarnation: 1)
         #expect(info.desired.filter { $0.node.incarnation == 1 }.map(\.node) == [kept])
