@@ -1,5 +1,7 @@
 import ClusterHarness
 import Glibc
+import KafkaClient
+import Model
 import Testing
 
 extension ClusterTests {
@@ -65,6 +67,7 @@ extension ClusterTests {
                     #expect(moved.exit == .status(1), "\(moved.report)")
                     #expect(moved.errors.contains("orders-0 has no leader"), "\(moved.report)")
                 }
+                try await Self.commit(1 << 40, of: "orders", toGroup: "ahead", cluster)
                 let recovered = try await cluster.run(
                     "martlet-topic",
                     ["recover", "orders/0", "--yes", "--bootstrap", cluster.bootstrap]
@@ -72,12 +75,26 @@ extension ClusterTests {
                 try #require(recovered.isSuccess, "\(recovered.report)")
                 print(recovered.output, terminator: "")
                 #expect(recovered.output.contains("(does not answer)"))
+                #expect(recovered.output.contains("group 'ahead' is at offset \(1 << 40)"))
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
                 let living = [last] + (1...5).filter { !homes.contains($0) }
                 print(try await cluster.reassign("orders/0", to: living), terminator: "")
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
                 print(try await load.endAndCheck(), terminator: "")
             }
+        }
+
+        private static func commit(
+            _ offset: Int64,
+            of topic: String,
+            toGroup group: String,
+            _ cluster: TestCluster
+        ) async throws {
+            let addresses = cluster.bootstrap.split(separator: ",").map { Address(String($0)) }
+            let client = ClusterClient(bootstrap: addresses.compactMap(\.self))
+            let offsets = [PartitionName(topic, 0): GroupOffset(offset: offset)]
+            #expect(try await client.commit(offsets, toGroup: group).isEmpty)
+            await client.close()
         }
 
         @Test func `a second broker with a number ends with 78, and a command lets it in`()

@@ -42,7 +42,8 @@ struct Mirror: ToolCommand {
             write to the copies before it has ended. Records that a topic has here when its \
             copying begins stay, and the mirror warns of them. If a partition there loses records \
             and uses their offsets again, as after `martlet topic recover`, the mirror says so: \
-            the copy keeps them, and gets the new ones, too.
+            the copy keeps them, and gets the new ones, too. A group that had not read the lost \
+            ones there goes on behind them here as well.
 
             A named topic that does not exist there is told of, and so are topics and offsets of \
             groups that this cluster does not take. The rest is copied; with --exit the status is \

@@ -46,7 +46,8 @@ struct Recover: ToolCommand {
             let partitions = try await wanted(client)
             guard !partitions.isEmpty else { return print("every partition has a leader") }
             if empty { return try await beginAgain(partitions, client) }
-            let ends = try await Self.show(partitions, client).compactMap(\.self)
+            let shown = zip(partitions, try await Self.show(partitions, client))
+            let ends = Dictionary(uniqueKeysWithValues: shown).compactMapValues(\.self)
             guard !ends.isEmpty else {
                 throw ToolFailure(
                     .refused,
@@ -57,7 +58,8 @@ struct Recover: ToolCommand {
                         """
                 )
             }
-            let bare = ends.count { $0 == 0 }
+            await Self.warnOfReaders(beyond: ends, client)
+            let bare = ends.values.count { $0 == 0 }
             let loss = bare == 0 ? "" : ", \(bare) without any record"
             let count = Words.count(ends.count, "partition")
             if !yes {
@@ -146,6 +148,8 @@ struct Recover: ToolCommand {
         switch best {
         case nil: print("  no copy can be read now")
         case 0?: print("  only empty copies are left: all that the others held would be lost")
+        case let best? where committed <= 0:
+            print("  what only lost copies had from \(best) on is missing")
         case let best?:
             print(
                 "  records below \(committed) are complete; later ones are kept as far as the best "
