@@ -10,22 +10,25 @@ extension ClusterDescription {
     /// The partitions that have a quorum, lose it with this broker, and will not once all their
     /// copies are up to date again.
     ///
-    /// The same question as a broker answers before it stops: partitions without a missing copy
-    /// hold nobody up, nor do those of one copy or those that have no quorum already.
+    /// Partitions without a missing copy hold nobody up, nor do those of one copy or those that
+    /// have no quorum already. A copy on a broker with a full disk counts as missing: it may be in
+    /// sync, but takes no further records.
     public func partitionsAtRisk(withoutBroker broker: Int32) -> [QuorumAtRisk] {
-        topics.flatMap { topic in
+        let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
+        return topics.flatMap { topic in
             topic.partitions.compactMap { partition -> QuorumAtRisk? in
                 let live = partition.inSync.filter { !partition.offline.contains($0) }
                 // A copy that lags is not in sync, but its vote may be what keeps the leader.
                 let running = partition.replicas.filter { !partition.offline.contains($0) }
-                let voters = partition.leader < 0 ? [live] : [live, running]
+                let roomy = live.filter { !full.contains($0) }
+                let voters = partition.leader < 0 ? [live] : [live, running, roomy]
                 let isAtRisk = voters.contains {
                     Self.losesQuorum(members: partition.replicas, live: $0, without: broker)
                 }
                 guard isAtRisk else { return nil }
                 return QuorumAtRisk(
                     partition: PartitionName(topic.name, partition.id),
-                    missing: partition.replicas.filter { !live.contains($0) }
+                    missing: partition.replicas.filter { !roomy.contains($0) }
                 )
             }
         }
