@@ -305,6 +305,27 @@ enum LogLines {
         )
     }
 
+    /// Says once that another replica's records cannot replace damaged ones yet.
+    static func baseRefused(
+        _ replica: Replica,
+        from node: NodeID,
+        _ cleanedEnd: Offset,
+        needed: Offset,
+        _ logger: Logger
+    ) {
+        guard !replica.repairs.hasToldOfRefusal else { return }
+        replica.repairs.hasToldOfRefusal = true
+        logger.warning(
+            """
+            Raft group \(replica.id) does not take the cleaned records before its log from \
+            \(name(node, of: replica)): they are cleaned only up to offset \(cleanedEnd), and \
+            aborted records before offset \(needed) could come back; the damage stays until \
+            another replica has cleaned that far
+            """,
+            metadata: metadata(replica)
+        )
+    }
+
     static func baseNotTaken(
         _ replica: Replica,
         from node: NodeID,

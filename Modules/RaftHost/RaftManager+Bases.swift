@@ -172,7 +172,10 @@ extension RaftManager {
         }
         // Not the end of what was learnt here: damage may have hidden that.
         let needed = min(replica.stateMachine.cleanedEndNeeded, replica.log.entriesStartOffset)
-        guard fetch.snapshot != nil || learntEnd >= needed else { return replica.endBaseFetch() }
+        guard fetch.snapshot != nil || learntEnd >= needed else {
+            LogLines.baseRefused(replica, from: fetch.source, learntEnd, needed: needed, logger)
+            return replica.endBaseFetch()
+        }
         if fetch.keepsSound {
             // It may lack deletions of what is here, or have what was deleted here.
             guard learntEnd >= copy.end else { return replica.endBaseFetch(pause: 0) }
@@ -208,6 +211,7 @@ extension RaftManager {
     private func finish(_ fetch: BaseFetch, _ copy: BaseCopy, for replica: Replica) {
         let isFromHere = fetch.keepsSound && fetch.missing == nil
         LogLines.baseTaken(replica, from: isFromHere ? nil : fetch.source, logger)
+        replica.repairs.hasToldOfRefusal = false
         fetch.isWhole = true
         fetch.ticksLeft = BaseFetch.patienceTicks
         if let snapshot = fetch.snapshot {

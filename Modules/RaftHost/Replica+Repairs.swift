@@ -33,6 +33,8 @@ struct Repairs {
     var failedFetches = 0
     /// Whether it was told that the log cannot begin behind one that others have cleaned away.
     var hasToldOfPlace = false
+    /// Whether the refusal of another replica's records was logged; false once some are taken.
+    var hasToldOfRefusal = false
 
     /// When other replicas have asked here for entries that are damaged there; the manager's ticks.
     var asked: [NodeID: UInt64] = [:]

@@ -1,4 +1,5 @@
 import Disk
+import LogCapture
 import Model
 import NIOCore
 import Raft
@@ -289,6 +290,7 @@ import Testing
         leader.machines[1001]?.cleanedEndNeeded = 20
         let replica = try #require(cluster.replica(leader))
         #expect(!cluster.run(ticks: 500) { !replica.lacksEntries })
+        #expect(leader.log.texts.count { $0.contains("before offset 20 could come back") } == 1)
         for host in cluster.hosts.prefix(3) where host !== leader {
             #expect(try clean(cluster, host) != nil)
         }
