@@ -1,4 +1,5 @@
 import Compaction
+import DequeModule
 public import Model
 import NIOCore
 import Raft
@@ -55,6 +56,12 @@ extension Partition {
             producers.forgetAborted(before: end, keeping: kept)
         else { return }
         if end != abortedGone.end { abortedGone = (end, .now()) }
+    }
+
+    /// Whether the open segment has to end, so that its many aborted transactions can be cleaned.
+    var isOpenSegmentCrowded: Bool {
+        compaction != nil
+            && producers.transactions.isCrowded(from: history.ended.last?.end ?? history.start)
     }
 
     /// Nobody could tell aborted records from others before it.

@@ -74,7 +74,8 @@ extension Partition {
                 now: now,
                 noticed: noticed,
                 stable: lastStableOffset,
-                hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty
+                hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty,
+                isCrowded: isOpenSegmentCrowded
             )
         else { return false }
         if case .endSegment = command {

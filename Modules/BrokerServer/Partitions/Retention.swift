@@ -106,16 +106,18 @@ struct Retention: Equatable, Sendable {
     ///   - noticed: since when the open segment is known to have records, by this leader's clock.
     ///   - stable: the last stable offset: a segment with an open transaction stays.
     ///   - hasNotes: whether the open segment may have nothing but notes.
+    ///   - isCrowded: whether it has so many aborted transactions that it has to be cleaned.
     func command(
         for log: LogHistory,
         now: Int64,
         noticed: Int64,
         stable: Offset = Offset(.max),
-        hasNotes: Bool = false
+        hasNotes: Bool = false,
+        isCrowded: Bool = false
     ) -> LogCommand? {
         if let offset = offsetToKeep(log, now, stable), offset > log.start { return .trim(offset) }
         guard log.open.bytes > 0 else { return nil }
-        if log.open.bytes >= segmentBytesMin || log.openCount >= recordsMax {
+        if log.open.bytes >= segmentBytesMin || log.openCount >= recordsMax || isCrowded {
             return .endSegment(time: now)
         }
         // A timestamp that lies in the future does not keep a segment open.
