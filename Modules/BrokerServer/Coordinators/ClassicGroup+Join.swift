@@ -12,7 +12,7 @@ extension ClassicGroup {
             refuse(request, ticket, error)
         } else if request.memberID.isEmpty {
             joinWithoutID(request, ticket, now)
-        } else if let place = pending.firstIndex(where: { $0.id == request.memberID }) {
+        } else if let place = pending.firstIndex(where: { $0.id.hasBytes(of: request.memberID) }) {
             if request.instanceID == nil {
                 pending.remove(at: place)
                 add(request, as: request.memberID, ticket, now)
@@ -68,16 +68,18 @@ extension ClassicGroup {
         guard !request.protocolType.isEmpty, !request.protocols.isEmpty else { return false }
         guard !members.isEmpty else { return true }
         guard request.protocolType == protocolType else { return false }
-        let common = commonProtocols
-        return request.protocols.contains { common.contains($0.name) }
+        return request.protocols.contains { isCommon($0.name) }
+    }
+
+    /// Whether every member offers a protocol.
+    private func isCommon(_ name: String) -> Bool {
+        members.allSatisfy { $0.protocols.contains { $0.name.hasBytes(of: name) } }
     }
 
     /// The protocols that every member offers, in the order of the oldest member's preference.
     var commonProtocols: [String] {
         guard let oldest = members.first else { return [] }
-        return oldest.protocols.map(\.name).filter { name in
-            members.allSatisfy { $0.protocols.contains { $0.name == name } }
-        }
+        return oldest.protocols.map(\.name).filter { isCommon($0) }
     }
 
     /// The protocol for the next generation: each member votes for the first common one it names.
@@ -86,11 +88,11 @@ extension ClassicGroup {
     var selectedProtocol: String? {
         let common = commonProtocols
         let votes = members.map { member in
-            member.protocols.first { common.contains($0.name) }?.name
+            member.protocols.first { one in common.contains { $0.hasBytes(of: one.name) } }?.name
         }
         var best: (name: String, votes: Int)?
         for name in common {
-            let count = votes.count { $0 == name }
+            let count = votes.count { $0?.hasBytes(of: name) == true }
             if count > best?.votes ?? 0 { best = (name, count) }
         }
         return best?.name
@@ -269,26 +271,4 @@ extension ClassicGroup {
         guard let topics = subscribedTopics(after) else { return before != after }
         return subscribedTopics(before).map { Set($0) } != Set(topics)
     }
-}
-
-/// The topics in a consumer's subscription; nil if the bytes are not one.
-///
-/// - Shape: version int16, count int32, then count names with int16 lengths; the rest differs from
-///   start to start (owned partitions) and does not matter here.
-func subscribedTopics(_ metadata: [UInt8]) -> [ArraySlice<UInt8>]? {
-    func number(at position: Int, bytes: Int) -> Int? {
-        guard position + bytes <= metadata.count else { return nil }
-        return metadata[position..<position + bytes].reduce(0) { $0 << 8 | Int($1) }
-    }
-    guard let count = number(at: 2, bytes: 4) else { return nil }
-    var topics: [ArraySlice<UInt8>] = []
-    var position = 6
-    while topics.count < count {
-        guard let length = number(at: position, bytes: 2) else { return nil }
-        position += 2
-        guard length <= metadata.count - position else { return nil }
-        topics.append(metadata[position..<position + length])
-        position += length
-    }
-    return topics
 }

@@ -48,7 +48,7 @@ extension ClassicGroup {
             remove(memberID)
             return nil
         }
-        if let place = pending.firstIndex(where: { $0.id == leaving.memberID }) {
+        if let place = pending.firstIndex(where: { $0.id.hasBytes(of: leaving.memberID) }) {
             pending.remove(at: place)
             return nil
         }

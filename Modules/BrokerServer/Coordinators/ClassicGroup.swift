@@ -54,6 +54,8 @@ struct ClassicGroup: Sendable {
     var storing: [(id: StoreID, purpose: StorePurpose)] = []
     var nextStore: UInt64 = 1
     var actions: [ClassicGroupAction] = []
+    /// Before this time nobody may try again to convert it to a group that the coordinator assigns.
+    var nextConversion = NIODeadline.distantPast
     /// No deadline lies before this.
     private(set) var wakeAt = NIODeadline.distantFuture
 
@@ -155,11 +157,13 @@ struct ClassicGroup: Sendable {
 
 extension ClassicGroup {
     /// The member with this id.
-    func index(of memberID: String) -> Int? { members.firstIndex { $0.id == memberID } }
+    func index(of memberID: String) -> Int? {
+        members.firstIndex { $0.id.hasBytes(of: memberID) }
+    }
 
     /// The static member with this instance id.
     func index(ofInstance instanceID: String) -> Int? {
-        members.firstIndex { $0.instanceID == instanceID }
+        members.firstIndex { $0.instanceID?.hasBytes(of: instanceID) == true }
     }
 
     /// Whether a request comes from a member as it is known now.
@@ -175,23 +179,6 @@ extension ClassicGroup {
             return .fencedInstanceID
         }
         return .unknownMemberID
-    }
-
-    /// The topics that its consumers read; nil if that cannot be told.
-    var topicsInUse: Set<String>? {
-        guard !members.isEmpty else { return [] }
-        guard protocolType == "consumer", protocolName != nil else { return nil }
-        var topics: Set<String> = []
-        for member in members {
-            guard let named = subscribedTopics(member.metadata(for: protocolName)) else {
-                return nil
-            }
-            // No topic has a name that is not ASCII, and to hash one can take very long.
-            for name in named where name.allSatisfy({ $0 < 0x80 }) {
-                topics.insert(String(decoding: name, as: UTF8.self))
-            }
-        }
-        return topics
     }
 
     /// The longest time that any member takes to join again.
@@ -246,4 +233,16 @@ extension ClassicGroup {
 extension TimeAmount {
     /// Whole milliseconds as Kafka's 32-bit field.
     var wireMilliseconds: Int32 { Int32(clamping: nanoseconds / 1_000_000) }
+}
+
+extension String {
+    /// Whether two texts are the same byte for byte, which is how Kafka compares them.
+    ///
+    /// Beyond ASCII `==` brings both into Unicode's normal form, and a client can make that slow.
+    func hasBytes(of other: String) -> Bool {
+        guard utf8.count == other.utf8.count else { return false }
+        if utf8Span.isKnownASCII, other.utf8Span.isKnownASCII { return self == other }
+        var (mine, theirs) = (self, other)
+        return mine.withUTF8 { one in theirs.withUTF8 { one.elementsEqual($0) } }
+    }
 }

@@ -42,7 +42,7 @@ struct ClassicGroupMember: Equatable, Sendable {
 
     /// What the member says under a protocol's name; empty if it does not offer it.
     func metadata(for name: String?) -> [UInt8] {
-        protocols.first { $0.name == name }?.metadata ?? []
+        protocols.first { name?.hasBytes(of: $0.name) == true }?.metadata ?? []
     }
 
     /// Roughly what the member occupies in memory and in the group's record.

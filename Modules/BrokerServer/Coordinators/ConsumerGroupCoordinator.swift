@@ -198,8 +198,8 @@ final class ConsumerGroupCoordinator {
 
     /// An id for a new member: what it calls itself, and something unique.
     func freshMemberID(_ name: String) -> String {
-        // One character can have any number of bytes, but one scalar has four at most.
-        let start = String(String.UnicodeScalarView(name.unicodeScalars.prefix(64)))
+        // Only ASCII: ids are hashed and compared in each rebalance, and other text can be slow.
+        let start = String(decoding: name.utf8.prefix(64).filter { $0 < 0x80 }, as: UTF8.self)
         return "\(start)-\(UniqueID(using: &random))"
     }
 }

@@ -33,6 +33,8 @@ struct OffsetsTransaction: Equatable, Sendable {
     /// Whether the partition of `__consumer_offsets` joins the transaction by being written to
     /// (TxnOffsetCommit 5, KIP-890).
     let adds: Bool
+    /// Who commits: users share the open transactions that a partition can have.
+    var user = Principal.anonymous
 }
 
 extension OffsetsPartition {
@@ -172,9 +174,9 @@ extension OffsetsPartition {
             }
             if let group = groups[id], !group.isIdle {
                 // Subscriptions may be long: they are read only if there is anything old.
-                guard group.state == .stable,
+                guard group.state == .stable, let stored = store.groups[id],
                     !store.expired(id, now: now, retention: retention, besides: []).isEmpty,
-                    let topics = group.topicsInUse
+                    let topics = group.topicsInUse(among: Set(stored.offsets.keys))
                 else { continue }
                 used = topics
             } else if let group = groups[id],
@@ -251,7 +253,7 @@ extension OffsetsPartition {
             guard group.state == .empty || group.protocolType == "consumer" else {
                 return completion(.failure(.nonEmptyGroup))
             }
-            used = group.topicsInUse
+            used = group.topicsInUse(among: Set(places.map(\.topic)))
         }
         let results = places.map { place -> KafkaError? in
             used?.contains(place.topic) ?? true ? .groupSubscribedToTopic : nil

@@ -145,7 +145,7 @@ extension StoredGroups.Group {
 
 extension ClassicGroup {
     /// What its members take, with those that are about to join.
-    fileprivate var liveBytes: Int {
+    var liveBytes: Int {
         let joined = members.reduce(0) { $0 + $1.byteCount }
         return pending.reduce(joined) { $0 + $1.id.utf8.count + 32 }
     }
@@ -224,10 +224,14 @@ extension OffsetsPartition {
 
     /// By how much new targets make a group grow: a short name may stand for many partitions.
     func growth(of group: ModernGroup, by task: AssignmentTask) -> Int {
-        Self.growth(
+        let targets = Self.growth(
             from: group.targetCount * GroupRoom.targetBytes,
             to: task.partitionCount * GroupRoom.targetBytes
         )
+        guard group.kind == .share else { return targets }
+        // A share group also keeps the topics that its members read no more.
+        let added = Set(task.topics.map(\.id)).subtracting(group.shareTopics.map(\.id))
+        return max(0, targets) + added.count * GroupRoom.topicBytes
     }
 
     /// By how much an offset makes a group grow.

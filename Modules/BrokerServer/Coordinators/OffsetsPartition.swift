@@ -169,6 +169,15 @@ extension OffsetsPartition {
         groups[group.id] = group
     }
 
+    /// Whether a classic group may be converted now; a large one only once in ten seconds.
+    ///
+    /// It takes long, and if it comes to nothing, a short request could ask for it again at once.
+    func mayConvert(_ classic: ClassicGroup, at now: NIODeadline) -> Bool {
+        guard now >= classic.nextConversion else { return false }
+        if classic.liveBytes > 64 << 10 { groups[classic.id]?.nextConversion = now + .seconds(10) }
+        return true
+    }
+
     /// Drops a classic group; whoever waits for it gets the error.
     func dropClassic(_ id: String, _ error: KafkaError) {
         guard var group = groups.removeValue(forKey: id) else { return }

@@ -70,7 +70,11 @@ enum ConsumerGroupHandlers {
             } else {
                 nil
             }
-        let transaction = OffsetsTransaction(body, version: request.version)
+        let transaction = OffsetsTransaction(
+            body,
+            version: request.version,
+            user: request.principal
+        )
         commit(OffsetCommitRequest(body), in: transaction, refusal: refusal, broker, request) {
             let response = TxnOffsetCommitResponse($0, version: request.version)
             request.answer { response.write(to: &$0, version: request.version) }

@@ -264,7 +264,7 @@ extension ProduceTable {
         case .failed(.kafkaStorageError):
             fail(part, .kafkaStorageError, "too little room on the disks")
         case .failed(.policyViolation):
-            fail(part, .policyViolation, "the partition has too many transactions")
+            fail(part, .policyViolation, "the partition or coordinator has too many transactions")
         case .failed(let error): fail(part, error)
         }
     }

@@ -8,7 +8,7 @@ import Systemd
 enum Trouble: Equatable, Sendable {
     /// A partition of `__consumer_offsets` is full, or refuses a group that wants to grow.
     case groups(PartitionID)
-    /// A partition of `__transaction_state` refuses new ids.
+    /// A partition of `__transaction_state` refuses new ids, or long lists of partitions.
     case transactionalIDs(PartitionID)
     /// A partition has no place for another share group.
     case shareGroups(topic: String, partition: Int32)
@@ -57,7 +57,8 @@ enum Trouble: Equatable, Sendable {
         case .groups(let number):
             "\(TopicName.consumerOffsets.text)-\(number) has no room for more or larger groups"
         case .transactionalIDs(let number):
-            "\(TopicName.transactionState.text)-\(number) refuses new transactional ids"
+            "\(TopicName.transactionState.text)-\(number) refuses new transactional ids or "
+                + "transactions with many partitions"
         case .shareGroups(let topic, let number): "\(topic)-\(number) refuses new share groups"
         case .delayedMessages: "there is no room for more delayed messages and retries"
         case .connections(let refusal): "new clients are refused: \(refusal)"
@@ -75,7 +76,8 @@ enum Trouble: Equatable, Sendable {
                 + "offsets_partition_memory_bytes on all brokers."
         case .transactionalIDs:
             "martlet txn list shows the ids; a producer should keep its own when it starts again. "
-                + "Unused ones go after transactional_id_expiration_minutes, which can be lowered."
+                + "Unused ones go after transactional_id_expiration_minutes, which can be lowered. "
+                + "martlet txn describe ID shows the partitions of a transaction."
         case .shareGroups:
             "Delete those that nobody needs: martlet group list --kind share; "
                 + "martlet group delete NAME"

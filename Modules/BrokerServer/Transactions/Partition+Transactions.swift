@@ -92,6 +92,7 @@ extension Partition {
     ///
     /// - Parameters:
     ///   - adds: as in ``TransactionVerifier``.
+    ///   - user: from whose share of the open transactions it takes its place.
     ///   - enter: called on the event loop, perhaps before this returns. After `none` it appends
     ///     the batch before it returns: what comes later needs another look.
     func enterTransaction(
@@ -99,6 +100,7 @@ extension Partition {
         producerID: Int64,
         epoch: Int16,
         adds: Bool,
+        user: Principal,
         enter: @escaping (KafkaError) -> Void
     ) {
         guard leadership.isLeader, replica != nil else { return enter(.notLeaderOrFollower) }
@@ -116,7 +118,8 @@ extension Partition {
             transactionalID: transactionalID,
             producerID: producerID,
             epoch: epoch,
-            adds: adds
+            adds: adds,
+            user: user
         )
         confirm(question, enter)
     }
@@ -126,13 +129,13 @@ extension Partition {
         _ question: TransactionConfirmations.Question,
         _ enter: @escaping (KafkaError) -> Void
     ) {
-        let isCounted =
-            confirmations.contains(question.producerID)
-            || producers.standing(of: question.producerID)?.isOpen == true
-        guard isCounted || !producers.transactions.isFull(with: confirmations.count) else {
-            return enter(.policyViolation)
-        }
-        switch confirmations.wait(for: question, enter) {
+        let isOpen = producers.standing(of: question.producerID)?.isOpen == true
+        let own = question.user.map { confirmations.count(of: $0) }
+        guard
+            isOpen || confirmations.contains(question.producerID)
+                || !producers.transactions.isFull(with: confirmations.beginning, own: own)
+        else { return enter(.policyViolation) }
+        switch confirmations.wait(for: question, isOpen: isOpen, enter) {
         case .asks(let question, let number): ask(question, number)
         case .waits: break
         case .refused: enter(.notEnoughReplicas)

@@ -17,6 +17,8 @@ struct TransactionConfirmations {
         let epoch: Int16
         /// As in ``TransactionVerifier``.
         let adds: Bool
+        /// From whose share the transaction takes its place; nil where users are not told apart.
+        var user: Principal?
     }
 
     typealias Waiting = (epoch: Int16, enter: (KafkaError) -> Void)
@@ -27,6 +29,8 @@ struct TransactionConfirmations {
         var number: UInt64
         var asked: NIODeadline
         var isVoid = false
+        /// Whether the producer has no transaction open here.
+        var begins: Bool
         var waiting: [Waiting]
     }
 
@@ -37,11 +41,15 @@ struct TransactionConfirmations {
 
     private var pending: [Int64: Pending] = [:]
     private var lastNumber: UInt64 = 0
-    /// The transactional id that each producer was confirmed for, until its marker comes.
-    private var confirmedIDs: [Int64: String] = [:]
+    /// What each producer was confirmed for, until its marker comes.
+    private var confirmed: [Int64: Question] = [:]
+    /// How many of the questions in both tables each user has asked.
+    private var counts: [Principal: Int] = [:]
+    /// How many producers wait that have no transaction open here.
+    private(set) var beginning = 0
 
-    /// How many producers wait.
-    var count: Int { pending.count }
+    /// How many transactions of a user wait, or were confirmed by this leader and have not ended.
+    func count(of user: Principal) -> Int { counts[user] ?? 0 }
 
     /// Whether something of a producer waits.
     func contains(_ producerID: Int64) -> Bool {
@@ -49,7 +57,7 @@ struct TransactionConfirmations {
     }
 
     /// Whose transaction a producer was confirmed for by this leader; nil if for none.
-    func transactionalID(of producerID: Int64) -> String? { confirmedIDs[producerID] }
+    func transactionalID(of producerID: Int64) -> String? { confirmed[producerID]?.transactionalID }
 
     /// What became of something that is to wait.
     enum Wait: Equatable {
@@ -62,8 +70,11 @@ struct TransactionConfirmations {
     }
 
     /// Lets something wait for an answer.
+    ///
+    /// - Parameter isOpen: whether the producer has a transaction open here.
     mutating func wait(
         for question: Question,
+        isOpen: Bool = false,
         at now: NIODeadline = .now(),
         _ enter: @escaping (KafkaError) -> Void
     ) -> Wait {
@@ -72,8 +83,11 @@ struct TransactionConfirmations {
                 question: question,
                 number: nextNumber(),
                 asked: now,
+                begins: !isOpen,
                 waiting: [(question.epoch, enter)]
             )
+            if !isOpen { beginning += 1 }
+            count(question, 1)
             return .asks(question, number: lastNumber)
         }
         defer { pending[question.producerID] = known }
@@ -90,8 +104,11 @@ struct TransactionConfirmations {
 
     /// A marker of the producer is on its way into the log.
     mutating func void(_ producerID: Int64) {
-        if !pending.isEmpty { pending[producerID]?.isVoid = true }
-        confirmedIDs[producerID] = nil
+        count(confirmed.removeValue(forKey: producerID), -1)
+        guard contains(producerID) else { return }
+        if pending[producerID]?.begins == false { beginning += 1 }
+        pending[producerID]?.begins = true
+        pending[producerID]?.isVoid = true
     }
 
     /// What an answer means.
@@ -114,7 +131,12 @@ struct TransactionConfirmations {
         guard let known = pending[producerID], known.number == number else { return .stale }
         guard error == .none, known.isVoid else {
             pending[producerID] = nil
-            if error == .none { confirmedIDs[producerID] = known.question.transactionalID }
+            if known.begins { beginning -= 1 }
+            if error == .none {
+                count(confirmed.updateValue(known.question, forKey: producerID), -1)
+            } else {
+                count(known.question, -1)
+            }
             return .settled(known.question, known.waiting)
         }
         let next = nextNumber()
@@ -126,10 +148,16 @@ struct TransactionConfirmations {
 
     /// Hands out all that waits: nothing here will let it in.
     mutating func takeAll() -> [Waiting] {
-        if !confirmedIDs.isEmpty { confirmedIDs = [:] }
+        (confirmed, counts, beginning) = ([:], [:], 0)
         guard !pending.isEmpty else { return [] }
         defer { pending = [:] }
         return pending.values.flatMap(\.waiting)
+    }
+
+    private mutating func count(_ question: Question?, _ change: Int) {
+        guard let user = question?.user else { return }
+        let sum = count(of: user) + change
+        counts[user] = sum > 0 ? sum : nil
     }
 
     private mutating func nextNumber() -> UInt64 {

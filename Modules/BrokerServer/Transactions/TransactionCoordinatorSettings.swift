@@ -10,6 +10,8 @@ public struct TransactionCoordinatorSettings: Sendable {
     public var idsMax = 50_000
     /// The bytes of these ids together; 8 MiB.
     public var idBytesMax = 8 << 20
+    /// The bytes of the long lists of partitions of their transactions together; 32 MiB.
+    public var listBytesMax = 32 << 20
     /// How long a request waits for a change that is under way before its client is told to ask
     /// again; 500 ms.
     public var waitMax: TimeAmount = .milliseconds(500)

@@ -19,6 +19,8 @@ struct TransactionHistory: Equatable, Sendable {
     }
 
     /// How many transactions of one partition may be open; more are refused.
+    ///
+    /// In `__consumer_offsets`, which all users need, one user may have so many.
     static let openMax = 5_000
 
     /// How many aborted ones are remembered.
@@ -44,8 +46,14 @@ struct TransactionHistory: Equatable, Sendable {
 
     /// Whether the partition can remember no more transactions than it has, and others that are
     /// about to begin.
-    func isFull(with beginning: Int) -> Bool {
-        open.count + beginning >= Self.openMax || aborted.count >= Self.abortedMax
+    ///
+    /// There is room for twice `openMax`, and a user gets more only while having less than what is
+    /// still free. So one user can take half of it, the next one half of the rest, and so on.
+    /// - Parameter own: how many the user has who asks; nil if all count as those of one user.
+    func isFull(with beginning: Int, own: Int?) -> Bool {
+        // `own` also has transactions that are confirmed and not yet in the log.
+        let all = max(open.count + beginning, own ?? 0)
+        return all + (own ?? all) >= 2 * Self.openMax || aborted.count >= Self.abortedMax
     }
 
     /// Notes the first batch of a transaction, which lies behind all others.
@@ -107,7 +115,7 @@ struct TransactionHistory: Equatable, Sendable {
 
 extension RandomAccessCollection where Index == Int {
     /// The place of the first element that has a property which all after it have, too.
-    fileprivate func partitioningIndex(where hasProperty: (Element) -> Bool) -> Int {
+    func partitioningIndex(where hasProperty: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)
         while low < high {
             let middle = low + (high - low) / 2

@@ -78,6 +78,9 @@ struct TransactionMetadata: Equatable, Sendable {
     /// The highest epoch that a client may get: one more must be left to fence it.
     static let epochMax = Int16.max - 1
 
+    /// About what `partitions` take in the record, in bytes.
+    var listBytes: Int { partitions.reduce(0) { $0 + $1.key.utf8.count + 4 * $1.value.count + 16 } }
+
     /// What ends the transaction in its partitions.
     ///
     /// - Parameter term: the term in which its coordinator leads.

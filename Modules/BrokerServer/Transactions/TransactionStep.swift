@@ -205,8 +205,7 @@ enum TransactionRules {
         next.lastEpoch = -1
         next.updated = now
         next.clientVersion = version
-        let bytes = next.partitions.reduce(0) { $0 + $1.key.utf8.count + 4 * $1.value.count + 16 }
-        guard bytes <= partitionBytesMax else { return .refuse(.recordListTooLarge) }
+        guard next.listBytes <= partitionBytesMax else { return .refuse(.recordListTooLarge) }
         return .write(next, TransactionAnswer())
     }
 

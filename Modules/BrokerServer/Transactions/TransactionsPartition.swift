@@ -4,24 +4,6 @@ import Model
 import NIOCore
 import RaftHost
 
-/// What the transactional ids of one partition of `__transaction_state` may ask of its replica.
-///
-/// - Thread: the event loop of the partition's Raft group.
-protocol TransactionStateLog: AnyObject {
-    /// Who leads the partition; only `isConfirmed` leaders coordinate.
-    var leadership: Leadership { get }
-
-    /// Appends one whole record batch (built by `RecordBatchBuilder`) and waits for its commit.
-    ///
-    /// The batch reaches `TransactionsPartition.replay` before `completion` is called with `.done`.
-    func append(_ batch: [UInt8], completion: @escaping (ProposalOutcome) -> Void)
-
-    /// Asks a majority whether this replica still leads; see `Replica.readBarrier`.
-    func readBarrier(_ completion: @escaping (Bool) -> Void)
-}
-
-extension Partition: TransactionStateLog {}
-
 /// Tells partitions how transactions have ended.
 ///
 /// - Thread: the event loop of the coordinator.
@@ -79,7 +61,7 @@ final class TransactionsPartition {
     private(set) var unreadableRecords = 0
     /// Called when this broker has begun to coordinate the ids.
     var loaded: (TransactionsPartition) -> Void = { _ in }
-    /// Called when a new id is refused for lack of room.
+    /// Called when a new id or a longer list of partitions is refused for lack of room.
     var lackedRoom: () -> Void = {}
     /// Called when all partitions of a transaction have committed its end.
     var completed: (TransactionState) -> Void = { _ in }
@@ -88,7 +70,7 @@ final class TransactionsPartition {
 
     private weak var log: (any TransactionStateLog)?
     private let surroundings: Surroundings
-    /// What the ids in `store` take, and the new ones that are being written.
+    /// What the ids in `store` take, and what more the records take that are being written.
     private var room = TransactionalIDRoom()
     private var comingRoom = TransactionalIDRoom()
     /// The ids with a change under way, and whether it only adds partitions.
@@ -159,11 +141,8 @@ extension TransactionsPartition {
     func replay(_ batch: [UInt8]) {
         unreadableRecords += TransactionRecordCodec.read(batch) {
             let id = $0.transactionalID
-            let old = store[id].map(\.creator)
+            room.replace(store[id], by: $0.metadata, of: id)
             store[id] = $0.metadata
-            guard old != $0.metadata.map(\.creator) else { return }
-            if let old { room.add(-1, id, of: old) }
-            if let new = $0.metadata { room.add(1, id, of: new.creator) }
         }
     }
 
@@ -244,9 +223,8 @@ extension TransactionsPartition {
         let current = store[job.id]
         guard isFree(job.id) || isKnown(job, current) else { return park(job) }
         if current == nil, case .initialize(_, _, let user) = job.request,
-            !room.hasRoom(for: user, besides: comingRoom, settings)
+            !hasRoom(for: TransactionalIDRoom.Use(count: 1), of: user)
         {
-            lackedRoom()
             return job.refuse(.policyViolation)
         }
         let now = surroundings.clock().unixMilliseconds
@@ -255,6 +233,10 @@ extension TransactionsPartition {
         case .answer: proveLeadership(for: job)
         case .needsProducerID: fetchProducerID(for: job)
         case .write(let next, let answer):
+            let growth = TransactionalIDRoom.Use(of: job.id, from: current, to: next)
+            guard hasRoom(for: growth, of: next.creator) else {
+                return job.refuse(.policyViolation)
+            }
             write(next, of: job.id) { error in job.answer(error.map { .refused($0) } ?? answer) }
         case .abortFirst(let next):
             write(next, of: job.id) { [weak self] error in
@@ -262,6 +244,13 @@ extension TransactionsPartition {
                 self.park(job)
             }
         }
+    }
+
+    /// Whether a user may take more room; operators hear if not.
+    private func hasRoom(for growth: TransactionalIDRoom.Use, of user: String?) -> Bool {
+        if room.hasRoom(for: growth, of: user, besides: comingRoom, settings) { return true }
+        lackedRoom()
+        return false
     }
 
     /// Looks at a request again once it is certain that no other broker coordinates by now.
@@ -345,10 +334,11 @@ extension TransactionsPartition {
             timestamp: surroundings.clock().unixMilliseconds
         )
         changing[id] = next?.state == .ongoing
-        let (added, creator) = (store[id] == nil ? 1 : 0, next?.creator)
-        comingRoom.add(added, id, of: creator)
+        let growth = TransactionalIDRoom.Use(of: id, from: store[id], to: next)
+        let creator = next?.creator
+        comingRoom.add(1, growth, of: creator)
         log.append(batches[0]) { [weak self] outcome in
-            self?.comingRoom.add(-added, id, of: creator)
+            self?.comingRoom.add(-1, growth, of: creator)
             guard let self, self.phase == .active(term) else { return completion(.notCoordinator) }
             self.changing[id] = nil
             var error: KafkaError?

@@ -6,12 +6,13 @@ import Model
 
 extension OffsetsTransaction {
     /// The transaction that a request belongs to.
-    init(_ request: TxnOffsetCommitRequest, version: Int16) {
+    init(_ request: TxnOffsetCommitRequest, version: Int16, user: Principal) {
         self.init(
             transactionalID: request.transactionalId,
             producerID: request.producerId,
             producerEpoch: request.producerEpoch,
-            adds: version >= 5
+            adds: version >= 5,
+            user: user
         )
     }
 }
@@ -29,7 +30,8 @@ extension Partition {
             transaction.transactionalID,
             producerID: transaction.producerID,
             epoch: transaction.producerEpoch,
-            adds: transaction.adds
+            adds: transaction.adds,
+            user: transaction.user
         ) { error in
             switch error {
             case .none: completion(nil)

@@ -167,6 +167,19 @@ import Testing
         #expect(driver.group?.members["a"]?.target.count == 100)
     }
 
+    @Test(arguments: [[], ["t"]])
+    func `the topics that a share group has read take room`(always: [String]) throws {
+        let driver = ModernGroupDriver(partitions: 1) { $0.partitionBytesMax = 4_000 }
+        try driver.answer(ModernGroupDriver.joining("a"), .share)
+        for number in 0..<100 {
+            driver.world.topics.set("t\(number)", partitions: 1)
+            driver.send(ModernGroupDriver.joining("a", topics: always + ["t\(number)"]), .share)
+            driver.wait(milliseconds: 11_000)
+        }
+        let count = try #require(driver.group?.shareTopics.count)
+        #expect((20...4_000 / 2 / GroupRoom.topicBytes).contains(count))
+    }
+
     @Test func `the topics that patterns match take room`() {
         let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
         for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }

@@ -89,7 +89,7 @@ struct TransactionOffsetsTests {
         coordinator.service.offsetCommit(
             OffsetCommitRequest(request),
             coordinator.client(3),
-            in: OffsetsTransaction(request, version: 3)
+            in: OffsetsTransaction(request, version: 3, user: .anonymous)
         ) { answered = $0 }
         #expect(answered?.topics.first?.partitions.map(\.errorCode) == [0])
 

@@ -1,3 +1,4 @@
+import DequeModule
 import KafkaProtocol
 import Metadata
 import Model
@@ -128,7 +129,13 @@ func transactionalBatch(
         let stage = try Stage()
         func enter(_ id: String) -> KafkaError? {
             var result: KafkaError?
-            stage.partition.enterTransaction(id, producerID: 7, epoch: 0, adds: true) {
+            stage.partition.enterTransaction(
+                id,
+                producerID: 7,
+                epoch: 0,
+                adds: true,
+                user: .anonymous
+            ) {
                 result = $0
             }
             return result
@@ -256,6 +263,65 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `one user cannot take the open transactions that others need`() throws {
+        let stage = try Stage()
+        /// Whether the coordinator is asked, or has been.
+        func isLetIn(_ producer: Int64, of name: String) -> Bool {
+            var result: KafkaError?
+            let transaction = OffsetsTransaction(
+                transactionalID: "x",
+                producerID: producer,
+                producerEpoch: 0,
+                adds: true,
+                user: Principal(name)
+            )
+            stage.partition.confirm(transaction) { result = $0 }
+            return result != .policyViolation
+        }
+        let most = Int64(TransactionHistory.openMax)
+        #expect((0...most).count { isLetIn($0, of: "eve") } == TransactionHistory.openMax)
+        #expect(isLetIn(most + 1, of: "alice"))
+        stage.verifier.answer(.invalidProducerIDMapping)
+        #expect(isLetIn(0, of: "eve") && !isLetIn(most, of: "eve"), "a refused one counts no more")
+        for _ in 0...most { stage.verifier.answer(.none) }
+        #expect(!isLetIn(most, of: "eve"), "confirmed ones count")
+        #expect(stage.end(DrawnLog.marker()) == KafkaError.none)
+        #expect(isLetIn(most, of: "eve") && !isLetIn(7, of: "eve"), "until their markers come")
+        stage.partition.failConfirmations()
+        #expect(stage.partition.confirmations.count(of: Principal("eve")) == 0)
+        stage.manual.close()
+    }
+
+    @Test func `a compacted log with many aborted transactions ends its segment`() throws {
+        let stage = try Stage()
+        let partition = stage.partition
+        stage.send([transactionalBatch("aborted", 0)])
+        stage.verifier.answer(.none)
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        let one = try #require(partition.producers.transactions.aborted.first)
+        let many = repeatElement(one, count: TransactionHistory.abortedKept)
+        partition.producers = ProducerState(
+            producersMax: 10,
+            committed: [:],
+            lostIndex: 0,
+            transactions: TransactionHistory(aborted: .init(many))
+        )
+        let now = stage.manual.broker.shard.unixMilliseconds
+        partition.retention = .never
+        #expect(!partition.tend(now: now), "only cleaning would shorten the list")
+        partition.compaction = CompactionRules(
+            TopicConfigs([ConfigEntry("cleanup.policy", "compact")])
+        )
+        #expect(partition.tend(now: now))
+        stage.manual.settle()
+        #expect(partition.history.ended.map(\.end) == [2])
+        stage.send([transactionalBatch("next", 0)])
+        stage.verifier.answer(.none)
+        stage.manual.settle()
+        #expect(partition.highWatermark == 3 && !partition.tend(now: now), "once is enough")
+        stage.manual.close()
+    }
+
     // MARK: The questions alone
 
     private func question(_ epoch: Int16 = 0) -> TransactionConfirmations.Question {
@@ -289,6 +355,16 @@ func transactionalBatch(
         for _ in 0..<50 where confirmations.wait(for: question(), { _ in }) == .refused {
             refused += 1
         }
-        #expect(refused == 30 && confirmations.count == 1)
+        #expect(refused == 30 && confirmations.beginning == 1)
+    }
+
+    @Test func `a question about an open transaction takes no second place from others`() {
+        var confirmations = TransactionConfirmations()
+        _ = confirmations.wait(for: question(), isOpen: true) { _ in }
+        #expect(confirmations.beginning == 0)
+        for _ in 0..<2 { confirmations.void(7) }
+        #expect(confirmations.beginning == 1)
+        _ = confirmations.answer(.invalidTransactionState, of: 7, 1)
+        #expect(confirmations.beginning == 0)
     }
 }

@@ -247,6 +247,37 @@ import Testing
         #expect(driver.initialize(of: "y").value?.error == KafkaError.none)
     }
 
+    @Test func `long lists of partitions take room from their user's share, until they end`() {
+        let driver = TransactionsPartitionDriver { $0.listBytesMax = 16_000 }
+        driver.log.lead(term: 1)
+        func begin(_ id: String, by user: String) -> ProducerIdentity {
+            let first = TransactionRequest.initialize(
+                timeoutMilliseconds: 60_000,
+                expected: nil,
+                user: user
+            )
+            return driver.perform(first, of: id).value?.producer ?? .init(id: -1, epoch: -1)
+        }
+        var producers = ["alice": begin("alice", by: "alice")]
+        for id in ["x", "y", "z", "late"] { producers[id] = begin(id, by: "eve") }
+        func add(_ count: Int32, to id: String) -> Answer<TransactionAnswer> {
+            let producer = producers[id] ?? .init(id: -1, epoch: -1)
+            return driver.perform(.add(producer, ["t": Set(0..<count)], clientVersion: 2), of: id)
+        }
+        // Each takes about 3,000 bytes, and all are on their way at once.
+        driver.log.commitsAtOnce = false
+        let answers = ["x", "y", "z", "late"].map { add(1_000, to: $0) }
+        driver.log.commitsAtOnce = true
+        driver.log.commit()
+        #expect(answers.map { $0.value?.error == .policyViolation } == [false, false, false, true])
+        #expect(add(200, to: "late").value?.error == KafkaError.none, "a short one always may")
+        #expect(add(1_000, to: "late").value?.error == .policyViolation)
+        #expect(producers["x"].flatMap { driver.end($0).value?.error } == KafkaError.none)
+        driver.markers.commitAll()
+        #expect(add(1_000, to: "late").value?.error == KafkaError.none)
+        #expect(add(1_000, to: "alice").value?.error == KafkaError.none)
+    }
+
     @Test func `what is stored survives its records and a saved state`() {
         var metadata = TransactionRulesTests.stored(.ongoing, epoch: 3, lastEpoch: 2)
         metadata.previousProducerID = 4

@@ -77,8 +77,8 @@ extension ModernGroup {
     private func commonProtocol(among offered: [MemberProtocol], without id: String) -> String? {
         offered.map(\.name).first { name in
             members.allSatisfy { memberID, member in
-                memberID == id
-                    || member.subscription.classic?.protocols.contains { $0.name == name } ?? true
+                let protocols = member.subscription.classic?.protocols
+                return memberID == id || protocols?.contains { $0.name.hasBytes(of: name) } ?? true
             }
         }
     }
@@ -205,6 +205,10 @@ extension ModernGroup {
                 given.assignedPartitions.map { ($0.topic, $0.partitions) }
             )
             guard member.target.allSatisfy(isFree) else { throw refusal }
+            // A classic group compares bytes; this one takes two spellings of "é" for the same.
+            guard old.instanceID.flatMap({ instances[$0] }) == nil else {
+                throw GroupRefusal(.groupIDNotFound, "Two members have the same instance id.")
+            }
             guard hasRoom(for: member.subscription, as: old.id, insteadOf: old.id) else {
                 throw GroupRefusal(.groupMaxSizeReached, "The group is too large to be converted.")
             }

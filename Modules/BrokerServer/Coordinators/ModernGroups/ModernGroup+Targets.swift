@@ -205,7 +205,11 @@ extension ModernGroup {
             records.append(.epoch(epoch))
         }
         records.append(.stamp(stamp))
-        if kind == .share { changeShareTopics(adding: planning.topics, removing: [], context) }
+        if kind == .share {
+            // Without those for which there was no room.
+            let assigned = planning.topics.filter { planning.assigned[$0.id] != nil }
+            changeShareTopics(adding: assigned, removing: [], context)
+        }
         for (memberID, var member) in changed.sorted(by: { $0.key < $1.key }) {
             member.target = outcome.targets[member.number] ?? []
             if member.isAway { member.releaseWhileAway() }

@@ -91,6 +91,12 @@ extension OffsetsPartition {
                 throw GroupRefusal(.coordinatorLoadInProgress, "The classic group is rebalancing.")
             }
             if classic.state == .stable {
+                guard mayConvert(classic, at: context.now.uptime) else {
+                    throw GroupRefusal(
+                        .coordinatorLoadInProgress,
+                        "The group could not be converted a moment ago; ask again in ten seconds."
+                    )
+                }
                 return LiveModernGroup(try ModernGroup(upgrading: classic, context))
             }
         } else if !hasRoomForGroup(id, of: kind) {
