@@ -1,12 +1,14 @@
 import Model
 import Raft
 
-/// What a replica says to its leader while the disk of its data directory is full.
+/// What a replica says to other members while the disk of its data directory is full.
 ///
 /// A daemon whose disks are all full says so in its frames, once for all groups. While some of its
 /// disks have room, that would be wrong for the partitions there. Then each replica says it itself,
 /// by a message that means nothing to Raft, as `RepairMessage` does: a daemon that does not know
-/// such messages ignores them.
+/// such messages ignores them. Members that do not lead are always told in this way.
+///
+/// Among controllers the message says more: that the write-ahead log is nearly full, too.
 enum FullDiskMessage {
     /// `FULL` in the letters' codes.
     static let context: UInt64 = 0x4655_4c4c
@@ -16,11 +18,11 @@ enum FullDiskMessage {
         message.context == context && message.type == .appendResponse && message.reject
     }
 
-    /// Says it to a leader.
-    static func make(from replica: Replica, to leader: NodeID) -> Message {
+    /// Says it to a member.
+    static func make(from replica: Replica, to member: NodeID) -> Message {
         var message = Message(
             type: .appendResponse,
-            to: leader,
+            to: member,
             from: replica.nodeID,
             term: replica.term
         )
@@ -34,15 +36,19 @@ enum FullDiskMessage {
 struct FullMembers {
     /// The tick up to which each of them counts as full, unless it says so again.
     private var ends: [NodeID: UInt64] = [:]
+    private var lastEnd: UInt64 = 0
 
     /// Whether none has said so of late.
-    var isEmpty: Bool { ends.isEmpty }
+    func isEmpty(at tick: UInt64) -> Bool { lastEnd <= tick }
 
     /// For so many ticks a message counts; a member whose disk is full repeats it once a second.
     static let ticks: UInt64 = 30
 
     /// Notes that a member has said so.
-    mutating func add(_ node: NodeID, at tick: UInt64) { ends[node] = tick + Self.ticks }
+    mutating func add(_ node: NodeID, at tick: UInt64) {
+        lastEnd = tick + Self.ticks
+        ends[node] = lastEnd
+    }
 
     /// Whether a member's disk is full, as far as is known.
     mutating func contains(_ node: NodeID, at tick: UInt64) -> Bool {
@@ -53,14 +59,31 @@ struct FullMembers {
 }
 
 extension RaftManager {
-    /// Has each replica in a directory whose disk is full tell its leader.
-    func tellLeaders(of storage: StorageDirectory) {
+    /// Has each replica in a directory whose disk is full tell the other voters.
+    ///
+    /// Followers have to know it before they stop.
+    /// - Parameter leaders: whether leaders are told; they may know it from the frames.
+    func tellMembers(of storage: StorageDirectory, leaders: Bool) {
         for replica in table.replicas where replica.storage === storage && !replica.isSuspect {
             let leader = replica.core.leader
-            guard leader != .none, leader != replica.nodeID else { continue }
-            let message = FullDiskMessage.make(from: replica, to: leader)
-            sender?.send(replica.id, message, chain: nil, on: .live)
+            guard leader != .none else { continue }
+            if leaders { tellFull(replica, to: leader) }
+            guard replica.stateMachine.holdsClientRecords else { continue }
+            for node in replica.voters where node != leader { tellFull(replica, to: node) }
         }
+    }
+
+    /// Tells the controllers' leader if the log here is nearly full, so that it keeps the rest.
+    func tellOfLastRoom() {
+        guard let replica = table[.metadata], replica.isLogNearlyFull, replica.core.leader != .none
+        else { return }
+        tellFull(replica, to: replica.core.leader)
+    }
+
+    private func tellFull(_ replica: Replica, to node: NodeID) {
+        guard node != replica.nodeID else { return }
+        let message = FullDiskMessage.make(from: replica, to: node)
+        sender?.send(replica.id, message, chain: nil, on: .live)
         scheduleFlush()
     }
 

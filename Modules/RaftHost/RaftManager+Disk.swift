@@ -82,6 +82,7 @@ extension RaftManager {
         guard shard.number == 0 else { return }
         onTick { [unowned self] ticks in
             let storage = storages[number]
+            if storage.isShort { tellOfLastRoom() }
             if ticks % Self.lookTicks == 0 { storage.disk.isLookDue = true }
             let isDue = storage.disk.isLookDue
             guard isDue || storage.disk.isNearLimit, !storage.disk.isLooking else { return }
@@ -137,7 +138,7 @@ extension RaftManager {
         storage.disk.allowance = min(storage.disk.allowance, half)
         // They are refused now, whatever the log still waits for.
         moveLine(of: storage)
-        if !areAllDisksFull { tellLeaders(of: storage) }
+        tellMembers(of: storage, leaders: !areAllDisksFull)
         moveLeadersToRoom(from: storage)
     }
 
@@ -233,7 +234,15 @@ extension Replica {
     /// Whether clients' records may enter the log: there is room here and on a majority.
     public var takesClientRecords: Bool {
         guard storage.takesClientRecords else { return false }
-        return (manager.fullPeers.isEmpty && fullMembers.isEmpty) || hasRoomOnMajority
+        return (manager.fullPeers.isEmpty && fullMembers.isEmpty(at: manager.ticks))
+            || hasRoomOnMajority
+    }
+
+    /// Whether a member's disk has room for clients' records, as far as is known here.
+    public func hasRoom(on node: NodeID) -> Bool {
+        if leadership.isLeader || node == nodeID { return manager.hasRoom(on: node, for: self) }
+        // Between followers no frames need to pass, so what the last one has said may be old.
+        return !fullMembers.contains(node, at: manager.ticks)
     }
 
     /// Whether the daemons' own records may enter the log, such as offsets of groups.
@@ -247,11 +256,27 @@ extension Replica {
     /// What is proposed now had better make room: nothing gets past an entry that finds none.
     public var isLogNearlyFull: Bool { storage.isShort && storage.log.roomForRecords < 256 << 10 }
 
-    /// Whether a majority of the voters, of both halves while members change, has room.
-    var hasRoomOnMajority: Bool {
+    /// Whether the controllers have no majority without followers whose logs are nearly full.
+    public var majorityLacksLogRoom: Bool {
+        !holdsOnMajority { !fullMembers.contains($0, at: manager.ticks) }
+    }
+
+    /// Whether a majority of the voters has room, without those that are away.
+    var hasRoomOnMajority: Bool { holdsOnMajority { manager.hasRoom(on: $0, for: self) } }
+
+    /// Whether something holds for all voters, or for a majority that is not away; for both halves
+    /// while members change.
+    private func holdsOnMajority(_ holds: (NodeID) -> Bool) -> Bool {
         [configuration.voters, configuration.votersOutgoing].allSatisfy { half in
-            let roomy = half.count { manager.hasRoom(on: $0, for: self) }
-            return half.isEmpty || roomy > half.count / 2
+            half.allSatisfy(holds) || half.count { holds($0) && !isAway($0) } > half.count / 2
         }
+    }
+
+    /// Whether a member has not answered this leader for an election timeout or longer.
+    ///
+    /// A new leader has heard nobody yet, and misses nobody before that time is over.
+    private func isAway(_ node: NodeID) -> Bool {
+        progress(of: node)?.isActive == false
+            && manager.ticks > electedAt + UInt64(manager.options.electionTicks)
     }
 }

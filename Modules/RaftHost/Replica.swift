@@ -63,6 +63,8 @@ public final class Replica {
     var unstored: (index: LogIndex, since: UInt64)?
     /// The no-op with which this replica began to lead; later ones confirm it.
     var firstIndexOfLeadership: LogIndex = 0
+    /// The tick at which it began to lead.
+    private(set) var electedAt: UInt64 = 0
     /// The offset of the next proposal while this replica leads.
     var nextOffset: Offset = 0
     var snapshotIndex: LogIndex
@@ -107,7 +109,7 @@ public final class Replica {
     var unsaved = UnsavedEntries()
     /// Whether it waits for its turn to remove files that hold nothing but forgotten records.
     var isForgetting = false
-    /// The members that have told this one, as their leader, that their disks are full.
+    /// The members that have told this one that their disks are full.
     var fullMembers = FullMembers()
     /// The first entry of the last append that would have fitted the log, but not the disk.
     var refusedIndex: LogIndex = 0
@@ -413,6 +415,7 @@ extension Replica {
         count(before, now)
         if now.isLeader, !before.isLeader || before.term != now.term {
             firstIndexOfLeadership = node.lastIndex
+            electedAt = manager.ticks
             // The turn has handed everything to the log, entries of former terms too.
             nextOffset = log.nextOffset
             leadership = now

@@ -99,6 +99,69 @@ import Testing
         #expect(isDone(after))
     }
 
+    @Test func `a leader refuses records while one follower is full and the other one away`() throws
+    {
+        let (cluster, leader) = try started()
+        let followers = cluster.hosts.filter { $0 !== leader }
+        let replica = try #require(cluster.replica(leader))
+        fill(followers[0])
+        #expect(cluster.run { !replica.hasRoom(on: followers[0].node) })
+        cluster.cut = [[followers[1].owner, leader.owner]]
+        #expect(!cluster.run(ticks: 8) { !replica.takesClientRecords }, "a hiccup")
+        #expect(cluster.run(ticks: 15) { !replica.takesClientRecords })
+        cluster.cut = []
+        #expect(cluster.run(ticks: 3) { replica.takesClientRecords })
+    }
+
+    @Test func `a new leader does not take a follower for away that has not answered yet`() throws {
+        let (cluster, old) = try started()
+        let followers = cluster.hosts.filter { $0 !== old }
+        let replica = try #require(cluster.replica(followers[1]))
+        fill(followers[0])
+        _ = cluster.run(ticks: 30) { false }
+        cluster.losesPacket = { from, _, _ in from == old.owner && replica.leadership.isLeader }
+        old.manager?.transferLeadership(of: 1001, to: followers[1].node)
+        #expect(cluster.run { replica.leadership.isConfirmed })
+        #expect(replica.progress(of: old.node)?.isActive == false)
+        #expect(replica.takesClientRecords)
+        #expect(cluster.run(ticks: 15) { !replica.takesClientRecords })
+    }
+
+    @Test func `a follower knows for how long the disk of another one is full`() throws {
+        let (cluster, leader) = try started()
+        let followers = cluster.hosts.filter { $0 !== leader }
+        let replica = try #require(cluster.replica(followers[1]))
+        fill(followers[0])
+        #expect(cluster.run { !replica.hasRoom(on: followers[0].node) })
+        #expect(!cluster.run(ticks: 50) { replica.hasRoom(on: followers[0].node) })
+        followers[0].files.setCapacity(nil)
+        #expect(cluster.run { followers[0].manager?.diskState == .ample })
+        // No frame has passed between the two since then.
+        followers[1].manager?.peerDisk(followers[0].owner, isFull: true)
+        #expect(cluster.run { replica.hasRoom(on: followers[0].node) })
+    }
+
+    @Test func `the leader of the metadata hears in time that followers' logs are nearly full`()
+        throws
+    {
+        let (cluster, leader) = try started(.metadata)
+        for host in cluster.hosts { host.machines[.metadata]?.holdsClientRecords = false }
+        let followers = cluster.hosts.filter { $0 !== leader }
+        let replica = try #require(cluster.replica(leader, .metadata))
+        func add(_ bytes: Int) {
+            replica.propose(batch(String(repeating: "x", count: bytes)), .committed) { _ in }
+            _ = cluster.run(ticks: 1) { false }
+        }
+        for host in followers { fill(host) }
+        #expect(cluster.run { followers.allSatisfy { !replica.hasRoom(on: $0.node) } })
+        #expect(!replica.majorityLacksLogRoom, "full disks alone refuse nothing")
+        for _ in 0..<200 where !replica.majorityLacksLogRoom { add(20_000) }
+        for _ in 0..<20 { add(10) }
+        #expect(replica.majorityLacksLogRoom && replica.applied == replica.log.lastIndex)
+        followers[0].files.setCapacity(nil)
+        #expect(cluster.run { !replica.majorityLacksLogRoom })
+    }
+
     @Test func `the daemons' own records are refused while the log is short of room`() throws {
         let (cluster, leader) = try started()
         let replica = try #require(cluster.replica(leader))
