@@ -260,7 +260,7 @@ extension ClusterController {
                     match: view.peer(replica.node)?.match ?? 0
                 )
             },
-            troubles: machineTroubles
+            troubles: logTroubles(view) + machineTroubles
         )
     }
 }

@@ -10,6 +10,8 @@ import Model
 struct MachineWatch {
     fileprivate var brokerClocks: [BrokerID: Int64] = [:]
     fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
+    /// Where the controllers' log ended at the last look, and at the one before.
+    fileprivate var logEnds: (last: LogIndex, before: LogIndex) = (0, 0)
     /// When the other controllers are asked again; nil while they are being asked.
     fileprivate var nextLook: Duration? = .zero
 }
@@ -45,13 +47,15 @@ extension ClusterController {
     func watchMachines() {
         guard let next = leaderState?.machines.nextLook, clock.now >= next else { return }
         let others = store.metadata.controllerReplicas.filter { $0.id != configuration.id }
-        guard !others.isEmpty else { return }
         leaderState?.machines.nextLook = nil
         startTask { await $0.lookAtMachines(of: others) }
     }
 
     private func lookAtMachines(of others: [ControllerReplica]) async {
         guard let asker = leaderState else { return }
+        if let view = await proposer.quorum(), leaderState?.epoch == asker.epoch {
+            leaderState?.machines.logEnds = (view.lastIndex, asker.machines.logEnds.last)
+        }
         for other in others {
             let request = ControllerDiscoverRequest(wantsCondition: true)
             let found = await ask(other.id, at: other.address, asker, request)?.condition
@@ -62,6 +66,21 @@ extension ClusterController {
         }
         let next = clock.now + Self.machinePause
         leaderState?.machines.nextLook = next
+    }
+
+    /// Says so if a change has waited from one look to the next, and still does.
+    ///
+    /// The controllers still answer each other then, so nobody would find out by an election.
+    func logTroubles(_ view: QuorumView) -> [TroubleReport] {
+        guard let ends = leaderState?.machines.logEnds, view.applied < ends.before else {
+            return []
+        }
+        let trouble = TroubleReport(
+            what: "the controllers cannot store changes, not even that brokers come and go",
+            advice: "Their disks are full, or hang. Free room there; what waits is then done by "
+                + "itself. Deleting a topic does not help now: that has to be stored, too."
+        )
+        return [trouble]
     }
 
     /// What is wrong with the disks of controllers, and with the clocks of all daemons.

@@ -88,8 +88,11 @@ public struct RaftMetadataProposer: MetadataProposer {
         guard let replica = manager.replica(.metadata) else {
             return completion(.failure(.notLeader))
         }
-        if !isUrgent, replica.isLogNearlyFull, replica.acceptsProposals {
-            let reason = "the disk of the leading controller is full: make room, or delete a topic"
+        if !isUrgent, replica.acceptsProposals,
+            replica.isLogNearlyFull || replica.majorityLacksLogRoom
+        {
+            let whose = replica.isLogNearlyFull ? "the leading controller" : "another controller"
+            let reason = "the disk of \(whose) is full: make room, or delete a topic"
             return completion(.failure(.refused(reason)))
         }
         guard let batch = BatchPayload(batch: ByteBuffer(bytes: bytes)) else {
@@ -129,6 +132,7 @@ public struct RaftMetadataProposer: MetadataProposer {
                         members: replica.configuration,
                         lastIndex: replica.log.lastIndex,
                         committed: replica.commit,
+                        applied: replica.applied,
                         peers: peers
                     )
                 )

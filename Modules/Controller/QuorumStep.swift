@@ -32,6 +32,8 @@ public struct QuorumView: Equatable, Sendable {
     public var lastIndex: LogIndex
     /// The last entry that is committed.
     public var committed: LogIndex
+    /// The last entry that the leader has stored and applied.
+    public var applied: LogIndex
     /// All members, including the leader.
     public var peers: [Peer]
 
@@ -41,12 +43,14 @@ public struct QuorumView: Equatable, Sendable {
         members: ConfState,
         lastIndex: LogIndex,
         committed: LogIndex,
+        applied: LogIndex,
         peers: [Peer]
     ) {
         self.own = own
         self.members = members
         self.lastIndex = lastIndex
         self.committed = committed
+        self.applied = applied
         self.peers = peers
     }
 

@@ -275,6 +275,21 @@ import Testing
         try await world.settle { try await troubles().count == 1 }
     }
 
+    @Test(arguments: [[1], [1, 2, 3]] as [[Int32]])
+    func `a change that is not stored for seconds is told`(ids: [Int32]) async throws {
+        let world = try await founded(ids)
+        func troubles() async throws -> [String] {
+            try await world.controller.describeControllers().troubles?.map(\.what) ?? []
+        }
+        let start = world.clock.now
+        world.log.setUnstored(100)
+        try await world.settle { try await !troubles().isEmpty }
+        #expect(world.clock.now - start >= .seconds(5))
+        #expect(try await troubles().first?.contains("cannot store changes") == true)
+        for _ in 0..<100 { _ = try await world.log.propose(.allocateProducerIDs(1)) }
+        #expect(try await troubles().isEmpty)
+    }
+
     @Test func `the time of most brokers counts, and a machine that differs is named`() async throws
     {
         let world = try await founded([1])

@@ -35,6 +35,8 @@ final class InstantLog: MetadataProposer {
         var members: ConfState?
         /// Members that do not answer, and have nothing.
         var silent: Set<NodeID> = []
+        /// How many entries wait for the disks.
+        var unstored: UInt64 = 0
         var own = NodeID(owner: 1, incarnation: 1)
         var changes: [[ConfChangeSingle]] = []
         var transfers: [NodeID] = []
@@ -92,6 +94,7 @@ final class InstantLog: MetadataProposer {
     }
 
     func setSilent(_ nodes: [NodeID]) { state.withLock { $0.silent = Set(nodes) } }
+    func setUnstored(_ count: UInt64) { state.withLock { $0.unstored = count } }
     func setOwn(_ node: NodeID) { state.withLock { $0.own = node } }
     var members: ConfState { state.withLock { $0.members ?? ConfState() } }
     var changes: [[ConfChangeSingle]] { state.withLock { $0.changes } }
@@ -106,8 +109,9 @@ final class InstantLog: MetadataProposer {
             return QuorumView(
                 own: state.own,
                 members: members,
-                lastIndex: end,
+                lastIndex: LogIndex(end.rawValue + state.unstored),
                 committed: end,
+                applied: end,
                 peers: (members.voters + members.learners).map { node in
                     let isActive = !state.silent.contains(node)
                     return QuorumView.Peer(

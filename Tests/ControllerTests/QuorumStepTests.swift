@@ -36,6 +36,7 @@ private func group(
         members: ConfState(voters: voters, learners: learners),
         lastIndex: 100,
         committed: 100,
+        applied: 100,
         peers: (voters + learners).map {
             QuorumView.Peer(
                 node: $0,
