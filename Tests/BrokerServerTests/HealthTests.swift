@@ -5,11 +5,11 @@ import Metadata
 import Model
 import NIOCore
 import Raft
-import RaftHost
 import Telemetry
 import Testing
 
 @testable import BrokerServer
+@testable import RaftHost
 @testable import RaftLog
 
 /// What a broker says of itself, and of others, in the states of a cluster.
@@ -62,6 +62,23 @@ import Testing
         }
         let line = try await broker.reference.run { $0.statusLine }
         #expect(line == "serving: 1 partition, leader of 1, 0 under-replicated")
+        try await broker.stop()
+    }
+
+    @Test func `a stop waits for a broker with a full disk, if a quorum has room now`() async throws
+    {
+        let broker = try await started([1, 2, 3])
+        func obstacle(full id: BrokerID) async throws -> String? {
+            try await broker.reference.run { broker in
+                let node = NodeID(broker: id, incarnation: 1)
+                broker.shard.table.all.first?.replica?.fullMembers.add(node, at: 1 << 40)
+                return broker.stopObstacle.text
+            }
+        }
+        try await eventually {
+            try await obstacle(full: 3)?.hasSuffix("broker 3 has a full disk: orders-0") == true
+        }
+        #expect(try await obstacle(full: 2) == nil)
         try await broker.stop()
     }
 

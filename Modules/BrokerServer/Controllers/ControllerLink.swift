@@ -68,6 +68,8 @@ public actor ControllerLink {
     private var leader: InterBrokerTarget?
     /// The addresses of ``controllers`` at which one of another cluster has answered.
     private var strangers: [String: ClusterID] = [:]
+    /// The addresses of those that said at the last search that their disks are full.
+    private var full: Set<String> = []
     /// Whether this run of the process is registered with the current leader.
     var isRegistered = false
     private let lastStanding = Mutex(ClusterHealth.Controllers.led)
@@ -199,8 +201,14 @@ public actor ControllerLink {
                 if case .refused(let refusal) = error, refusal.isFromAnotherCluster { last = nil }
             }
         }
-        let addresses = controllers.map {
-            strangers[$0.address] == nil ? $0.address : "\($0.address) (of another cluster)"
+        // A controller with a full disk may be elected and never begin to lead. Then the full disks
+        // say more than its refusal.
+        if case .refused(let refusal)? = last, refusal.isNotControllerLeader, !full.isEmpty {
+            last = nil
+        }
+        let addresses = controllers.map(\.address).map { address -> String in
+            if strangers[address] != nil { return "\(address) (of another cluster)" }
+            return full.contains(address) ? "\(address) (its disk is full)" : address
         }
         throw last ?? .noControllerLeader(addresses: addresses.joined(separator: ", "))
     }
@@ -245,7 +253,13 @@ public actor ControllerLink {
         if let leader { return leader }
         var answers: [Discovery] = []
         var found: [String: ClusterID] = [:]
-        for (controller, answer) in await discover() {
+        let discovered = await discover()
+        let fullState = ClusterHealth.Disk.full.rawValue
+        full = Set(
+            discovered.filter { (try? $0.1.get())?.condition?.diskState == fullState }
+                .map { $0.0.address }
+        )
+        for (controller, answer) in discovered {
             guard case .success(let told) = answer, let theirs = otherCluster(told) else {
                 answers.append(answer)
                 continue
@@ -279,7 +293,7 @@ public actor ControllerLink {
             for controller in controllers {
                 group.addTask {
                     do throws(InterBrokerError) {
-                        let request = ControllerDiscoverRequest()
+                        let request = ControllerDiscoverRequest(wantsCondition: true)
                         var answer = try await communicator.send(request, to: controller)
                         // A leader that has moved names its old address until the new one is
                         // committed, and the command for that goes through a broker.

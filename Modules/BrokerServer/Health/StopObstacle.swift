@@ -14,6 +14,8 @@ struct StopObstacle: Sendable {
     var away: Set<BrokerID> = []
     /// The same for brokers that are back, and still catch up.
     var behind: Set<BrokerID> = []
+    /// The same for brokers whose disks are full.
+    var full: Set<BrokerID> = []
     /// Whether members change.
     var isChanging = false
 
@@ -25,6 +27,7 @@ struct StopObstacle: Sendable {
         count += other.count
         away.formUnion(other.away)
         behind.formUnion(other.behind)
+        full.formUnion(other.full)
         isChanging = isChanging || other.isChanging
     }
 
@@ -33,7 +36,8 @@ struct StopObstacle: Sendable {
         guard count > 0 else { return nil }
         let names = count > names.count ? names + ["..."] : names
         var reasons: [String] = []
-        for (brokers, state) in [(away, "is away"), (behind, "catches up")] where !brokers.isEmpty {
+        let states = [(away, "is away"), (behind, "catches up"), (full, "has a full disk")]
+        for (brokers, state) in states where !brokers.isEmpty {
             let list = brokers.map(\.rawValue).sorted().map { "\($0)" }.joined(separator: ", ")
             reasons.append("broker \(list) \(state)")
         }
@@ -52,8 +56,9 @@ extension HealthMonitor {
     /// A partition is such a reason if it has a quorum now, would lose it without this broker, and
     /// would keep it if its offline replicas were back. The metadata say which replicas are online,
     /// and so does the leader if it is here. It also knows who is far behind: nothing could be
-    /// committed until that one had caught up. A partition whose members are changing is also a
-    /// reason if the old members have no majority without this broker.
+    /// committed until that one had caught up. For clients' records a quorum needs room on its
+    /// disks, too. A partition whose members are changing is also a reason if the old members have
+    /// no majority without this broker.
     var stopObstacle: StopObstacle {
         shard.eventLoop.preconditionInEventLoop()
         var obstacle = StopObstacle()
@@ -61,17 +66,30 @@ extension HealthMonitor {
             guard let replica = partition.replica, !replica.isSuspect else { continue }
             let isLive = { (node: NodeID) in self.isLive(node, in: partition, replica) }
             let members = replica.configuration
-            let missed = members.votersMissed(
+            var missed = members.votersMissed(
                 whenStopping: replica.nodeID,
                 isLive: isLive,
                 isFarBehind: replica.isFarBehind
             )
+            // With a full disk here, this broker is no help to those who write.
+            if missed.isEmpty, partition.holdsClientRecords, replica.hasRoom(on: replica.nodeID) {
+                missed = members.votersMissed(whenStopping: replica.nodeID) {
+                    isLive($0) && replica.hasRoom(on: $0)
+                }
+            }
             let changes = members.isNeededToLeaveJoint(replica.nodeID, isLive: isLive)
             guard !missed.isEmpty || changes else { continue }
             obstacle.isChanging = obstacle.isChanging || changes
             obstacle.count += 1
-            obstacle.away.formUnion(missed.filter { !isLive($0) }.map(\.broker))
-            obstacle.behind.formUnion(missed.filter(isLive).map(\.broker))
+            for node in missed {
+                if !isLive(node) {
+                    obstacle.away.insert(node.broker)
+                } else if replica.hasRoom(on: node) {
+                    obstacle.behind.insert(node.broker)
+                } else {
+                    obstacle.full.insert(node.broker)
+                }
+            }
             if obstacle.names.count < StopObstacle.namesMax {
                 obstacle.names.append("\(partition.topic)-\(partition.id)")
             }

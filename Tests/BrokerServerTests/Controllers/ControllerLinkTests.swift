@@ -34,6 +34,8 @@ import Testing
             let silent = Mutex("")
             /// Where a controller of another cluster leads.
             let stranger = Mutex("")
+            /// How the controllers' disks are.
+            let diskState = Mutex<Int8>(0)
         }
 
         func send<Request: InterBrokerRequest>(
@@ -67,12 +69,15 @@ import Testing
                 seen.reached.withLock { $0.append(heartbeat.logReached) }
                 seen.further.withLock { $0.append(heartbeat.moreDirectories) }
                 answer = BrokerHeartbeatResponse(wantGroups: false, metadataVersion: 0)
-            case is ControllerDiscoverRequest:
+            case let question as ControllerDiscoverRequest:
+                let disk = seen.diskState.withLock { $0 }
+                let condition = ControllerCondition(diskState: disk, unixMilliseconds: 0)
                 answer = ControllerDiscoverResponse(
                     leaderID: 1,
                     leaderAddress: seen.leader.withLock { $0 },
                     epoch: 1,
-                    members: [:]
+                    members: [:],
+                    condition: question.wantsCondition == true ? condition : nil
                 )
             case let registration as RegisterBrokerRequest:
                 seen.keys.withLock { $0[.registerBroker] = registration.givenKey }
@@ -187,6 +192,19 @@ import Testing
             )
         }
         _ = try await link.ask(ControllerCreateTopicsRequest(topics: []), attempts: 2)
+        try await machine.stop()
+    }
+
+    @Test func `where no controller leads, those with full disks are named`() async throws {
+        let machine = try await Machine()
+        let seen = Controllers.Seen()
+        seen.diskState.withLock { $0 = 2 }
+        // One is elected, and cannot store its first entry.
+        seen.refusal.withLock { $0 = .notControllerLeader() }
+        let link = machine.link(seen)
+        let registration = ControllerLink.Configuration.ofFirstBroker().registration
+        let nobody = InterBrokerError.noControllerLeader(addresses: "c1:9190 (its disk is full)")
+        await #expect(throws: nobody) { try await link.ask(registration, attempts: 2) }
         try await machine.stop()
     }
 
