@@ -273,12 +273,16 @@ extension ClusterDescription {
 
     /// Whether clients' records for a partition are refused because disks are full.
     ///
-    /// Its leader needs room, and so does a majority of its copies.
-    public func lacksRoom(for partition: PartitionDescription) -> Bool {
+    /// Its leader needs room, and so does a majority of its copies; those that are away have none.
+    /// - Parameter coming: the brokers whose copies are still being filled, and have no vote.
+    public func lacksRoom(for partition: PartitionDescription, coming: [Int32] = []) -> Bool {
         let full = brokers.filter { $0.condition?.isFull == true }.map(\.id)
-        guard !full.isEmpty else { return false }
-        let roomy = partition.replicas.count { !full.contains($0) }
-        return full.contains(partition.leader) || roomy <= partition.replicas.count / 2
+        guard partition.replicas.contains(where: full.contains) else { return false }
+        let voters = partition.replicas.filter { !coming.contains($0) }
+        // Without a leader, those that are away are a trouble of their own.
+        let away = partition.leader < 0 ? [] : partition.offline
+        let roomy = voters.count { !full.contains($0) && !away.contains($0) }
+        return full.contains(partition.leader) || roomy <= voters.count / 2
     }
 }
 

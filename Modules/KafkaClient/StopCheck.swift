@@ -4,6 +4,8 @@ public struct QuorumAtRisk: Equatable, Sendable {
     public let partition: PartitionName
     /// The brokers with its other copies that are away or behind.
     public let missing: [Int32]
+    /// The brokers with its copies whose disks are full; they are not among ``missing``.
+    public var full: [Int32] = []
 }
 
 extension ClusterDescription {
@@ -11,7 +13,7 @@ extension ClusterDescription {
     /// copies are up to date again.
     ///
     /// Partitions without a missing copy hold nobody up, nor do those of one copy or those that
-    /// have no quorum already. A copy on a broker with a full disk counts as missing: it may be in
+    /// have no quorum already. A copy on a broker with a full disk does not help: it may be in
     /// sync, but takes no further records.
     public func partitionsAtRisk(withoutBroker broker: Int32) -> [QuorumAtRisk] {
         let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
@@ -28,7 +30,8 @@ extension ClusterDescription {
                 guard isAtRisk else { return nil }
                 return QuorumAtRisk(
                     partition: PartitionName(topic.name, partition.id),
-                    missing: partition.replicas.filter { !roomy.contains($0) }
+                    missing: partition.replicas.filter { !live.contains($0) && !full.contains($0) },
+                    full: partition.replicas.filter(full.contains)
                 )
             }
         }

@@ -1,3 +1,4 @@
+import Metadata
 import Model
 import Synchronization
 import Testing
@@ -122,6 +123,23 @@ import Testing
         }
         #expect(advice(inSync: [1])?.hasPrefix("No other copy can repair") == true)
         #expect(advice(inSync: [1, 2])?.hasPrefix("Other copies repair") == true)
+    }
+
+    @Test func `with one broker away and another one full a partition is not served`() {
+        var cluster = cluster(partitions: 1, led: 1)
+        var full = BrokerDescription(id: 2, address: Address(host: "h", port: 2))
+        full.condition = BrokerCondition(diskState: 2)
+        cluster.brokers.append(full)
+        cluster.topics[0].partitions[0].replicas = [1, 2, 3]
+        #expect(ClusterReport(of: cluster).health.isServing)
+        cluster.topics[0].partitions[0].offline = [3]
+        let report = ClusterReport(of: cluster)
+        #expect(!report.health.isServing)
+        let finding = Finding.all(report).first { $0.what.contains("not written: t: partition 0") }
+        #expect(finding?.advice == "Make room on the disk of broker 2, and bring back broker 3.")
+        // A copy that is only coming has no vote.
+        cluster.topics[0].partitions[0].replicas = [1, 2, 3, 4]
+        #expect(!cluster.lacksRoom(for: cluster.topics[0].partitions[0], coming: [3]))
     }
 
     @Test func `the survey of a large cluster is kept for long only while nothing changes`() {
@@ -310,6 +328,8 @@ import Testing
             #expect(one.verdict.hasPrefix("degraded"))
             #expect(Finding.all(one).map { $0.what.hasPrefix(what) } == [true])
         }
+        let advice = Finding.all(report(cutOff, [trouble])).last?.advice ?? ""
+        #expect(advice.hasPrefix("Mend first what the controllers report"))
     }
 }
 

@@ -71,7 +71,8 @@ import Testing
         var full = BrokerDescription(id: 3, address: Address(host: "h", port: 1))
         full.condition = BrokerCondition(diskState: 2, damagedCopies: 0)
         cluster.brokers = [full]
-        #expect(cluster.partitionsAtRisk(withoutBroker: 2).map(\.missing) == [[3]])
+        let risks = cluster.partitionsAtRisk(withoutBroker: 2)
+        #expect(risks.map(\.full) == [[3]] && risks.map(\.missing) == [[]])
         #expect(cluster.partitionsAtRisk(withoutBroker: 3).isEmpty)
     }
 

@@ -11,9 +11,9 @@ struct CanStop: ToolCommand {
             Ends with 0 if it may, and with 1 if partitions, or the controllers, would lose the \
             quorum that they have because another one is away or behind, or if partitions have \
             lost it already and need this broker to get it back; these are named. A broker with \
-            a full disk counts as behind. A daemon that is asked to stop waits (stop_wait_ms) \
-            while there is a quorum to be kept, but not for a full disk. For restarts one after \
-            the other:
+            a full disk does not count for a quorum, since it takes no records. A daemon that is \
+            asked to stop waits (stop_wait_ms) while there is a quorum to be kept. For restarts \
+            one after the other:
             until martlet cluster can-stop 2; do sleep 1; done
             """
     )
@@ -71,8 +71,10 @@ struct CanStop: ToolCommand {
 
     private func refuse(because risks: [QuorumAtRisk]) throws {
         for risk in risks.prefix(Self.linesMax) {
-            let missing = " (away or behind: \(Words.list(risk.missing)))"
-            print("  \(risk.partition)\(risk.missing.isEmpty ? "" : missing)")
+            var line = "  \(risk.partition)"
+            if !risk.missing.isEmpty { line += " (away or behind: \(Words.list(risk.missing)))" }
+            if !risk.full.isEmpty { line += " (disk full: \(Words.list(risk.full)))" }
+            print(line)
         }
         if risks.count > Self.linesMax { print("  and \(risks.count - Self.linesMax) more") }
         throw ExitCode(ToolStatus.refused.rawValue)

@@ -121,7 +121,7 @@ public struct ClusterReport: Sendable {
                     ClusterHealth.Partition(
                         hasLeader: partition.leader >= 0,
                         lacksCopies: !missing(topic.name, partition).isEmpty,
-                        lacksRoom: !topic.isInternal && cluster.lacksRoom(for: partition),
+                        lacksRoom: !topic.isInternal && lacksRoom(topic.name, partition),
                         refusesAcksAll: copiesMin[topic.name] ?? 1 > partition.replicas.count
                     )
                 )
@@ -169,10 +169,16 @@ public struct ClusterReport: Sendable {
     func troubles(of broker: BrokerDescription) -> [(what: String, advice: String)] {
         guard let condition = broker.condition else { return [] }
         let told = condition.troubles.map { (what: $0.what, advice: $0.advice) }
-        guard condition.lacksControllers, case .success = controllers else { return told }
+        guard condition.lacksControllers, case .success(let quorum) = controllers else {
+            return told
+        }
+        // A leader that cannot store a broker's registration does not answer it.
+        let first =
+            quorum.troubles.isEmpty
+            ? "" : "Mend first what the controllers report: they may be the cause. If it stays: "
         let cutOff = (
             what: "it hears no controller leader, and so of no new topics, users and rules",
-            advice: "journalctl -u brokerd there says why. Look at the network and the "
+            advice: "\(first)journalctl -u brokerd there says why. Look at the network and the "
                 + "certificates between it and the controllers."
         )
         return [cutOff] + told
@@ -196,6 +202,27 @@ public struct ClusterReport: Sendable {
     /// Partitions with a leader and too few copies, by topic, with the brokers that are missed.
     public var underReplicated: [Shortage] {
         shortages { $1.leader >= 0 ? missing($0, $1) : [] }
+    }
+
+    /// Partitions whose leaders refuse records, by topic, with the brokers that are full or away.
+    var withoutRoom: [Shortage] {
+        let roomy = cluster.brokers.filter { $0.condition?.isFull != true }.map(\.id)
+        let own = cluster.topics.filter(\.isInternal).map(\.name)
+        return shortages { topic, partition in
+            guard partition.leader >= 0, !own.contains(topic), lacksRoom(topic, partition) else {
+                return []
+            }
+            return partition.replicas.filter { !roomy.contains($0) }
+        }
+    }
+
+    private func lacksRoom(_ topic: String, _ partition: PartitionDescription) -> Bool {
+        cluster.lacksRoom(for: partition, coming: adding(topic, partition))
+    }
+
+    /// The brokers that get a copy of a partition.
+    private func adding(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
+        coming.isEmpty ? [] : coming[PartitionName(topic, partition.id)] ?? []
     }
 
     private func shortages(
@@ -225,7 +252,7 @@ public struct ClusterReport: Sendable {
 
     /// The brokers whose copies are behind or away; those that are only coming are not missed.
     func missing(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
-        let adding = coming.isEmpty ? [] : coming[PartitionName(topic, partition.id)] ?? []
+        let adding = self.adding(topic, partition)
         return partition.replicas.filter {
             !partition.inSync.contains($0) && !adding.contains($0)
         }

@@ -21,9 +21,9 @@ public struct Finding: Encodable, Equatable, Sendable {
 
     /// All that is wrong, the worst first.
     public static func all(_ report: ClusterReport) -> [Finding] {
-        controllers(report) + brokersAway(report) + leaderless(report) + disks(report)
-            + troubles(report) + behind(report) + transactions(report) + deadLetters(report)
-            + topics(report) + deadLetterTopics(report) + thin(report)
+        controllers(report) + brokersAway(report) + leaderless(report) + withoutRoom(report)
+            + disks(report) + troubles(report) + behind(report) + transactions(report)
+            + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
     }
 
     /// What daemons say in their own words.
@@ -101,8 +101,9 @@ public struct Finding: Encodable, Equatable, Sendable {
             return [
                 Finding(
                     what: "No controller leads, so that nothing can be changed: \(error)",
-                    advice: "Start a majority of the controllers; journalctl -u controllerd says "
-                        + "more. If most have lost their data for ever: "
+                    advice: "Start a majority of the controllers, with room on their disks; "
+                        + "journalctl -u controllerd says more. "
+                        + "If most have lost their data for ever: "
                         + "martlet cluster recover-controllers --help"
                 )
             ]
@@ -145,6 +146,19 @@ public struct Finding: Encodable, Equatable, Sendable {
                 advice: "\(back)If most copies are lost for ever: "
                     + "martlet topic recover \(shortage.topic); if all are, add --empty",
                 problem: .noLeader(topic: shortage.topic, number: shortage.partitions[0])
+            )
+        }
+    }
+
+    private static func withoutRoom(_ report: ClusterReport) -> [Finding] {
+        let allAway = report.brokersAway
+        return report.withoutRoom.map { shortage in
+            let away = shortage.brokers.filter(allAway.contains)
+            let full = shortage.brokers.filter { !away.contains($0) }
+            let back = away.isEmpty ? "" : ", and bring back broker \(Words.list(away))"
+            return Finding(
+                what: "Too few copies with room, read but not written: \(shortage.name).",
+                advice: "Make room on the disk of broker \(Words.list(full))\(back)."
             )
         }
     }
