@@ -83,6 +83,19 @@ extension ClusterTests {
                 #expect(status.contains("broker 1: damaged data in 1 copy"), "\(status)")
                 try await cluster.produce("b", ["b-record-150"])
                 #expect(try await cluster.read("b", from: 50, count: 1) == Self.lines("b", 50..<51))
+                for (first, isSound) in [(25, false), (26, true)] {
+                    try await cluster.succeed("topic", "trim b --before \(first) --yes")
+                    #expect(try await broker.stop() == .status(0))
+                    let verified = try await runCommand(
+                        Places.product("martlet-log"),
+                        ["verify", broker.dataDirectory],
+                        in: cluster.directory
+                    )
+                    #expect(verified.isSuccess == isSound, "\(verified.report)")
+                    guard !isSound else { break }
+                    try broker.start()
+                    try await broker.waitUntilReady()
+                }
             }
         }
 
@@ -113,6 +126,8 @@ extension ClusterTests {
                 try await cluster.controllers[0].untilLogged("uses feature level ")
                 #expect(try await empty().exit == .status(1), "its copy is there")
                 try await changeDisk(keepingItAs: "old", for: "none")
+                let balanced = try await cluster.attempt("cluster", "leader --balance")
+                #expect(balanced.errors.contains("did not take over"), "\(balanced.report)")
                 let emptied = try await empty()
                 try #require(emptied.isSuccess, "\(emptied.report)")
                 try await cluster.produce("e", ["new"])

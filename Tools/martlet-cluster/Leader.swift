@@ -63,7 +63,9 @@ struct Leader: ToolCommand {
             for (partition, error) in failures {
                 Terminal.say("martlet cluster: \(partition) keeps its leader: \(error)")
             }
-            return failures.count
+            // No election is held for a partition without a leader, so none is refused.
+            let leaderless = left.filter { $0.value.leader < 0 }.keys
+            return Set(failures.map(\.partition)).union(leaderless).count
         }
     }
 

@@ -120,6 +120,8 @@ struct VerificationJSON: Encodable {
         var entries: Int
         var bytes: UInt64
         var problems: [String]
+        /// Damage in records that are deleted.
+        var harmless: [String]
     }
 
     struct Backup: Encodable {

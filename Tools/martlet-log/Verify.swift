@@ -12,7 +12,8 @@ struct Verify: ToolCommand {
         discussion: """
             Each directory is verified: rows, payloads, batches and the running hash over them. \
             With several directories, the committed entries of each group are compared between \
-            them. The daemons may run; nothing is written. Ends with 1 when something is wrong. \
+            them. The daemons may run; nothing is written. Ends with 1 when something is wrong; \
+            a damaged batch whose records are deleted is only named. \
             What `martlet backup` has written is verified, too, each folder for itself.
             """
     )
@@ -61,11 +62,10 @@ struct Verify: ToolCommand {
                 problems: inspector.problems.map(\.description)
             )
             for group in inspector.groups {
-                let verified = inspector.verify(group, flaw: FetchedBatch.flaw(inRecordsOf:))
-                show(verified)
-                directory.groups.append(VerificationJSON.Group(verified))
+                let verified = verify(group, in: inspector)
+                directory.groups.append(verified)
                 replicas += 1
-                entries += verified.entryCount
+                entries += verified.entries
                 problems += verified.problems.count
             }
             found.directories.append(directory)
@@ -83,12 +83,47 @@ struct Verify: ToolCommand {
         say("\(summary): \(problems == 0 ? "sound" : Words.count(problems, "problem"))")
     }
 
-    private func show(_ found: VerifiedGroup) {
-        let group = found.group
-        let verdict = found.problems.isEmpty ? "sound" : "DAMAGED"
+    /// So many problems of a replica are shown.
+    private static let problemsMax = 20
+    /// Damage in deleted records must not end the search before it comes to the others.
+    private static let harmlessMax = 100_000
+
+    /// Verifies one replica, and shows what is found.
+    private func verify(
+        _ group: InspectedGroup,
+        in inspector: LogInspector
+    ) -> VerificationJSON.Group {
+        let flaw = FetchedBatch.flaw(inRecordsOf:)
+        var found = inspector.verify(group, problemsMax: Self.problemsMax, flaw: flaw)
+        var (problems, harmless) = (found.problems, [LogProblem]())
+        if !problems.isEmpty {
+            let deleted = DeletedRecords(of: found.group, in: inspector)
+            if problems.count > Self.problemsMax, problems.contains(where: deleted.explain) {
+                found = inspector.verify(group, problemsMax: Self.harmlessMax, flaw: flaw)
+            }
+            problems = []
+            for problem in found.problems {
+                if deleted.explain(problem) {
+                    harmless.append(problem)
+                } else {
+                    problems.append(problem)
+                }
+            }
+        }
+        let result = VerificationJSON.Group(
+            state: GroupJSON(found.group),
+            entries: found.entryCount,
+            bytes: found.payloadBytes,
+            // One more says that the search was given up.
+            problems: problems.prefix(Self.problemsMax + 1).map(\.description),
+            harmless: harmless.prefix(Self.problemsMax).map(\.description)
+        )
+        let verdict = problems.isEmpty ? "sound" : "DAMAGED"
         let bytes = Words.bytes(Int(clamping: found.payloadBytes))
-        say("  \(title(group.identity)): \(extent(group)), \(bytes): \(verdict)")
-        for problem in found.problems { say("    PROBLEM \(problem)") }
+        say("  \(title(group.identity)): \(extent(found.group)), \(bytes): \(verdict)")
+        for problem in result.problems { say("    PROBLEM \(problem)") }
+        for damage in result.harmless { say("    \(damage); no harm: its records are deleted") }
+        return result
     }
 
     /// Compares every group that several directories have.
@@ -112,17 +147,6 @@ struct Verify: ToolCommand {
             }
         }
         return comparisons
-    }
-}
-
-extension VerificationJSON.Group {
-    fileprivate init(_ found: VerifiedGroup) {
-        self.init(
-            state: GroupJSON(found.group),
-            entries: found.entryCount,
-            bytes: found.payloadBytes,
-            problems: found.problems.map(\.description)
-        )
     }
 }
 
