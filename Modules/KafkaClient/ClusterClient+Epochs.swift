@@ -13,6 +13,12 @@ public struct LogMark: Equatable, Sendable {
     /// The leader epoch; nil where a broker does not tell.
     public var epoch: Int32?
 
+    /// An epoch that is more than this after the one before tells of a recovery.
+    ///
+    /// An election adds one. A recovered partition goes on in an epoch that counts the seconds
+    /// since 2020.
+    static let epochLeap: Int32 = 100
+
     /// Joins an offset and an epoch; a negative epoch is none.
     public init(offset: Int64, epoch: Int32?) {
         self.offset = offset
@@ -22,8 +28,8 @@ public struct LogMark: Equatable, Sendable {
 
 // Whether partitions still have what somebody has read.
 extension ClusterClient {
-    /// How many partitions are asked about at the same time.
-    private static let questionsAtOnce = 32
+    /// How many partitions or groups are asked about at the same time.
+    static let questionsAtOnce = 32
 
     /// Where partitions end now; waits for those that have no leader.
     public func ends(
@@ -70,6 +76,16 @@ extension ClusterClient {
         return found
     }
 
+    /// The offset from which a partition has new records since its last recovery; nil if its epoch
+    /// tells of none.
+    public func recoveryOffset(of name: PartitionName) async throws(KafkaClientError) -> Int64? {
+        let end = try await mark(of: name, timestamp: -1)
+        // Elections alone do not come that far.
+        guard let epoch = end.epoch, epoch > 100_000_000 else { return nil }
+        let first = try await reusedOffset(of: name, end.offset, epoch - LogMark.epochLeap).get()
+        return first ?? end.offset
+    }
+
     private func reusedOffset(
         of name: PartitionName,
         _ offset: Int64,
@@ -80,16 +96,10 @@ extension ClusterClient {
                 core.end(ofEpoch: epoch, in: name, done)
             }
             guard end >= 0 else { return .success(nil) }
-            // Cleaning forgets where epochs ended, but each batch that is left knows its own. One
-            // without records may be made by the cleaning itself.
+            // Cleaning forgets where epochs ended, but each batch that is left knows its own.
             let start = try await self.offset(of: name, at: .earliest)
-            if start < min(end, offset),
-                let first = try await firstBatch(of: name, from: start),
-                first.epoch > epoch, first.header.baseOffset.rawValue < offset
-            {
-                return .success(start)
-            }
-            return .success(end < offset ? end : nil)
+            let found = try await bisect(name, from: start, below: min(end, offset), after: epoch)
+            return .success(found ?? (end < offset ? end : nil))
         } catch {
             switch error {
             // Old releases of Kafka tell it only to their own brokers.
@@ -99,7 +109,36 @@ extension ClusterClient {
         }
     }
 
+    /// The offset behind the last batch up to an epoch; nil unless a batch of a later epoch begins
+    /// below `limit`.
+    private func bisect(
+        _ name: PartitionName,
+        from start: Int64,
+        below limit: Int64,
+        after epoch: Int32
+    ) async throws(KafkaClientError) -> Int64? {
+        guard start >= 0, start < limit else { return nil }
+        // No later batch lies below `low`, and no earlier one from `high` on.
+        var (low, high) = (start, limit)
+        var hasLater = false
+        // Mostly nothing is lost, and one look at the last offset shows that.
+        var place = limit - 1
+        while low < high {
+            let batch = try await firstBatch(of: name, from: place)
+            if let batch, batch.epoch <= epoch {
+                low = min(high, max(batch.next, place + 1))
+            } else {
+                high = place
+                if let batch, batch.header.baseOffset.rawValue < limit { hasLater = true }
+            }
+            place = low + (high - low) / 2
+        }
+        return hasLater ? low : nil
+    }
+
     /// The first batch with records; nil if it is not to be had, also not by another try.
+    ///
+    /// One without records may be made by the cleaning itself, with a later epoch.
     private func firstBatch(
         of name: PartitionName,
         from start: Int64

@@ -17,7 +17,13 @@ extension ClusterClient {
         let before = try await describe(topics: nil)
         let (groups, brokers) = try await groupsAndBrokers()
         let after = try await describe(topics: nil)
-        return (groups, [before, after].contains { $0.mayLackGroups(listedBy: brokers) })
+        guard [before, after].contains(where: { $0.mayLackGroups(listedBy: brokers) }) else {
+            return (groups, false)
+        }
+        // Without their topic there are no groups. Only who names it hears whether it is missing,
+        // or hidden.
+        let named = try await describe(topics: [TopicName.consumerOffsets.text])
+        return (groups, named.topics.first?.error != .unknownTopicOrPartition)
     }
 
     /// The groups by name, and the brokers that have answered.

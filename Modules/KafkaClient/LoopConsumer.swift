@@ -19,7 +19,8 @@ public struct ConsumerOptions: Sendable {
     public var isCommittedOnly = false
     /// For partitions whose offsets may be used again: the ``LogMark/epoch`` of the first offset.
     ///
-    /// Such a partition fails with `offsetOutOfRange` when it has lost records that were read.
+    /// Such a partition fails with `offsetOutOfRange` when it has lost records that were read,
+    /// or was recovered: ``ClusterClient/reusedOffsets(before:ends:)`` then tells what is lost.
     public var epochs: [PartitionName: Int32] = [:]
 
     /// The defaults.
@@ -204,11 +205,7 @@ final class LoopConsumer {
             // An epoch without records may be forgotten: the one before it will do as well.
             position.epoch = answer.divergingEpoch.epoch
             guard answer.divergingEpoch.endOffset < position.offset else { return }
-            remove(position)
-            let message = "\(position.name) has lost records that were read"
-            return events.append(
-                .failed(position.name, .refused(.offsetOutOfRange, message: message))
-            )
+            return giveUp(position, "has lost records that were read", &events)
         }
         do {
             let stable = options.isCommittedOnly ? answer.lastStableOffset : -1
@@ -220,6 +217,12 @@ final class LoopConsumer {
                 highWatermark: answer.highWatermark,
                 aborted: options.isCommittedOnly ? answer.abortedTransactions ?? [] : []
             )
+            // A leader that has cleaned its log does not know any more where the old epoch ended.
+            if let epoch = position.epoch, let last = batches.last,
+                Int(last.epoch) - Int(epoch) > LogMark.epochLeap
+            {
+                return giveUp(position, "may have lost records that were read", &events)
+            }
             for batch in batches { events.append(.batch(batch)) }
             if let last = batches.last {
                 position.offset = last.header.lastOffset.rawValue + 1
@@ -236,6 +239,13 @@ final class LoopConsumer {
     }
 
     // MARK: Errors
+
+    /// Gives up a partition whose offset cannot be trusted any more.
+    private func giveUp(_ position: Position, _ reason: String, _ events: inout [ConsumerEvent]) {
+        remove(position)
+        let message = "\(position.name) \(reason)"
+        events.append(.failed(position.name, .refused(.offsetOutOfRange, message: message)))
+    }
 
     /// Holds or removes a partition; tells whether the metadata must be renewed.
     private func take(

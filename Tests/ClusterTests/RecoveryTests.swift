@@ -77,11 +77,24 @@ extension ClusterTests {
                 #expect(recovered.output.contains("(does not answer)"))
                 #expect(recovered.output.contains("group 'ahead' is at offset \(1 << 40)"))
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
+                try await Self.requireSetBack(by: recovered.output, cluster)
                 let living = [last] + (1...5).filter { !homes.contains($0) }
                 print(try await cluster.reassign("orders/0", to: living), terminator: "")
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
                 print(try await load.endAndCheck(), terminator: "")
             }
+        }
+
+        /// The doctor has nothing against a group that was set back, and sends another one there.
+        private static func requireSetBack(by output: String, _ cluster: TestCluster) async throws {
+            let words = "group 'ahead' is set back to offset "
+            let line = try #require(output.split(separator: "\n").first { $0.hasPrefix(words) })
+            let end = line.dropFirst(words.count).prefix { $0.isNumber }
+            try await commit(1 << 40, of: "orders", toGroup: "too late", cluster)
+            let doctor = try await cluster.attempt("cluster", "doctor")
+            let command = "martlet group reset 'too late' orders/0 --to \(end)\n"
+            #expect(doctor.output.contains(command), "\(doctor.report)")
+            #expect(!doctor.output.contains("'ahead'"), "\(doctor.report)")
         }
 
         private static func commit(

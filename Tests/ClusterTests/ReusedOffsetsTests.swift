@@ -47,6 +47,7 @@ extension ClusterTests {
             }
             #expect(copy == "a\nb\nc\nd\n1\n2\n3\n4\n")
             #expect(readFile(log).contains("e-0 has lost its records from offset 2 on"))
+            #expect(!readFile(log).contains("offsetOutOfRange"))
         }
 
         private static func restart(_ broker: ServerProcess, keepsDisk: Bool) async throws {

@@ -49,6 +49,8 @@ final class FakeBroker: Sendable {
         var clusterBrokers: [Int32: Address] = [:]
         /// Which broker leads, by topic and partition; 0 otherwise.
         var leaders: [PartitionKey: Int32] = [:]
+        /// The epoch that is told with offsets.
+        var leaderEpoch: Int32 = -1
         /// Where partitions are being moved to.
         var moves: [PartitionKey: [Int32]] = [:]
         /// What groups have committed.

@@ -3,7 +3,7 @@ import Model
 
 /// The fake broker as the coordinator of all groups, which have offsets and no members.
 extension FakeConnection {
-    /// Answers an API of groups or of logins; any other ends the connection.
+    /// Answers an API of groups, epochs or logins; any other ends the connection.
     func groupAnswer(
         _ api: ApiKey,
         _ version: Int16,
@@ -16,6 +16,8 @@ extension FakeConnection {
             return commit(try OffsetCommitRequest(reading: &reader, version: version))
         case .offsetFetch:
             return fetch(try OffsetFetchRequest(reading: &reader, version: version), version)
+        case .offsetForLeaderEpoch:
+            return epochEnds(try OffsetForLeaderEpochRequest(reading: &reader, version: version))
         case .listGroups:
             var response = ListGroupsResponse()
             response.groups = state.groups.keys.map { name in

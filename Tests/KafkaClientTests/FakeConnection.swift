@@ -372,6 +372,7 @@ final class FakeConnection: ChannelInboundHandler {
                     .ListOffsetsPartitionResponse()
                 answer.partitionIndex = wanted.partitionIndex
                 if let partition = state.topics[topic.name]?[Int(wanted.partitionIndex)] {
+                    answer.leaderEpoch = state.leaderEpoch
                     answer.offset =
                         wanted.timestamp == -2
                         ? partition.startOffset

@@ -14,6 +14,9 @@ struct Doctor: ToolCommand {
             What is wrong is asked of the brokers; since when, of journals: this machine's, with \
             those that systemd-journal-remote has gathered here, or those of the machines that \
             --host names. Ends as `martlet cluster health` does.
+
+            It also names consumer groups that are beyond the end of a partition, and so may skip \
+            records. They do not make the cluster less healthy.
             """
     )
 
@@ -37,10 +40,12 @@ struct Doctor: ToolCommand {
     }
 
     func perform() async throws {
-        let report = try await cluster.withClient("martlet-cluster") { client in
-            try await ClusterReport.read(client)
+        let (report, ofGroups) = try await cluster.withClient("martlet-cluster") { client in
+            let report = try await ClusterReport.read(client)
+            let ofGroups = await Self.groupsAhead(report, client)
+            return (report, ofGroups)
         }
-        var findings = Finding.all(report)
+        var findings = Finding.all(report) + ofGroups
         if findings.contains(where: { $0.problem != nil }) {
             let history = ProblemHistory(entries())
             for place in findings.indices {
@@ -57,6 +62,23 @@ struct Doctor: ToolCommand {
         let health = report.health
         guard !health.isWell else { return }
         throw ExitCode((health.isServing ? ToolStatus.refused : .down).rawValue)
+    }
+
+    /// The rest is judged also if groups cannot be asked.
+    private static func groupsAhead(
+        _ report: ClusterReport,
+        _ client: ClusterClient
+    ) async -> [Finding] {
+        do {
+            let found = try await Finding.groupsAhead(in: report.cluster, client)
+            if found.mayLackSome {
+                Terminal.say("martlet cluster doctor: not all consumer groups can be asked")
+            }
+            return found.findings
+        } catch {
+            Terminal.say("martlet cluster doctor: consumer groups were not looked at: \(error)")
+            return []
+        }
     }
 
     private func show(_ report: ClusterReport, _ findings: [Finding]) {

@@ -1,4 +1,5 @@
 import KafkaClient
+import Model
 import NIOCore
 import ToolSupport
 
@@ -114,6 +115,8 @@ struct MirrorLoop {
     }
 
     private mutating func handle(_ failure: CopySession.Failure) {
+        // The next plan finds out what is lost, and says it better.
+        if case .refused(.offsetOutOfRange, _) = failure.error { return }
         guard let partition = failure.partition, !failure.error.isPassing else {
             return Terminal.say("martlet mirror: \(failure.error); it goes on as soon as possible")
         }

@@ -54,7 +54,7 @@ extension Recover {
         _ client: ClusterClient
     ) async throws -> [PartitionName: (offset: Int64, group: String)] {
         // The groups cannot be asked while their own topic is lost, and do not read it.
-        let areInternal = partitions.allSatisfy { TopicName($0.topic)?.isInternal == true }
+        let areInternal = partitions.allSatisfy(Self.isInternal)
         guard firstOffset == nil, !areInternal else { return [:] }
         let (groups, mayLackSome) = try await client.groupsAndGap()
         guard !mayLackSome else {
@@ -62,8 +62,8 @@ extension Recover {
                 .refused,
                 "not all consumer groups can be asked how far they have read",
                 advice: """
-                    Recover \(TopicName.consumerOffsets) first, or say with --first-offset where \
-                    to begin.
+                    If \(TopicName.consumerOffsets) has lost partitions, recover it first. Or say \
+                    with --first-offset where to begin.
                     """
             )
         }

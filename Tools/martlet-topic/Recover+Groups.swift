@@ -3,39 +3,97 @@ import Model
 import ToolSupport
 
 // Consumer groups that have read records which only the lost copies had.
+//
+// Groups that cannot be asked do not hold up a recovery: their own partitions may be lost.
 extension Recover {
-    /// Warns of readers that would skip new records, and says how to set each group back.
-    ///
-    /// Groups that cannot be asked do not hold up a recovery: their own partitions may be lost.
+    /// Warns of readers that would skip new records, and names the groups among them.
     ///
     /// - Parameter ends: where the best copy of each partition ends.
-    static func warnOfReaders(beyond ends: [PartitionName: Int64], _ client: ClusterClient) async {
-        let read = ends.filter { TopicName($0.key.topic)?.isInternal != true }
-        guard !read.isEmpty else { return }
+    static func nameGroups(
+        beyond ends: [PartitionName: Int64],
+        recovering partitions: [PartitionName],
+        _ client: ClusterClient
+    ) async -> [GroupAhead] {
+        guard !ends.isEmpty else { return [] }
         print("Whoever has read beyond the best copy skips as many new records, unless set back.")
-        let areAllKnown = try? await nameGroups(beyond: read, client)
-        if areAllKnown != true {
-            print("Not all consumer groups can be asked now: look at `martlet group describe`.")
+        print("Consumer groups will be set back, if their members are stopped.")
+        let found = try? await client.groupsAhead(of: ends)
+        for ahead in found?.groups ?? [] {
+            let place = "offset \(ahead.offset) of \(ahead.partition)"
+            print(printable("  group '\(ahead.group)' is at \(place)"))
         }
+        let topic = TopicName.consumerOffsets.text
+        if found?.mayLackSome != false, !partitions.contains(where: { $0.topic == topic }) {
+            print("Not all groups can be asked. If \(topic) has lost partitions, name it, too.")
+        }
+        return found?.groups ?? []
     }
 
-    /// Names the groups whose offsets lie beyond the ends; false if some groups may be missing.
-    private static func nameGroups(
-        beyond ends: [PartitionName: Int64],
+    /// How far groups have read in partitions, at the last moment without new records.
+    ///
+    /// - Parameter named: what was found earlier; it counts for groups that do not answer now.
+    static func readers(
+        of partitions: [PartitionName],
+        besides named: [GroupAhead],
         _ client: ClusterClient
-    ) async throws -> Bool {
-        let (groups, mayLackSome) = try await client.groupsAndGap()
-        // What share groups have done stands in the log itself, and ends with it.
-        for group in groups where group.kind != .share {
-            let committed = try await client.offsets(ofGroup: group.name)
-            for (partition, end) in ends.sorted(by: { $0.key.description < $1.key.description }) {
-                guard let offset = committed[partition]?.offset, offset > end else { continue }
-                let place = "\(partition.topic)/\(partition.partition)"
-                print(printable("  group '\(group.name)' is at offset \(offset) of \(partition)"))
-                let command = "martlet group reset <group> \(place) --to \(end)"
-                print("    stop it, and run this after the recovery: \(command)")
+    ) async -> [GroupAhead] {
+        guard !partitions.isEmpty else { return [] }
+        // Which copy goes on is not certain yet, so all that have read anything are wanted.
+        let starts = Dictionary(uniqueKeysWithValues: partitions.map { ($0, Int64(0)) })
+        let found = try? await client.groupsAhead(of: starts)
+        if found?.mayLackSome != false {
+            Terminal.say(
+                """
+                martlet topic: warning: not all consumer groups can be asked. When they can, run \
+                `martlet cluster doctor`, before producers go on.
+                """
+            )
+        }
+        let groups = found?.groups ?? []
+        let answered = Set(groups.map(\.group))
+        return groups + named.filter { !answered.contains($0.group) }
+    }
+
+    /// Sets the readers of one partition back that are beyond the place of its recovery; false if
+    /// one of them stays there.
+    ///
+    /// - Parameter shownEnd: that of the longest copy, which need not be the one that goes on.
+    static func setBack(
+        _ readers: [GroupAhead],
+        shownEnd: Int64?,
+        _ client: ClusterClient
+    ) async -> Bool {
+        guard let partition = readers.first?.partition else { return true }
+        let recovered = try? await client.recoveryOffset(of: partition)
+        guard let end = recovered ?? shownEnd else { return true }
+        var isDone = true
+        for reader in readers where reader.offset > end {
+            do throws(KafkaClientError) {
+                try await setBack(reader, to: end, client)
+            } catch {
+                isDone = false
+                var reason = "\(error)"
+                if case .refused(.unknownMemberID, _) = error { reason = "it has members" }
+                let name = printable(reader.group)
+                let command = reader.resetCommand(to: String(end))
+                Terminal.say("martlet topic: group '\(name)' may skip records: \(reason)")
+                Terminal.say("  Stop its consumers, and set it back: \(command)")
             }
         }
-        return !mayLackSome
+        return isDone
+    }
+
+    private static func setBack(
+        _ reader: GroupAhead,
+        to end: Int64,
+        _ client: ClusterClient
+    ) async throws(KafkaClientError) {
+        let (group, partition) = (reader.group, reader.partition)
+        // Its consumers may have found out by themselves.
+        let now = try await client.offsets(ofGroup: group)[partition]
+        guard let now, now.offset > end else { return }
+        let refused = try await client.commit([partition: GroupOffset(offset: end)], toGroup: group)
+        if let refusal = refused[partition] { throw refusal }
+        print(printable("group '\(group)' is set back to offset \(end) of \(partition)"))
     }
 }

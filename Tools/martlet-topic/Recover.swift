@@ -15,6 +15,10 @@ struct Recover: ToolCommand {
             they come back: never use this while a broker is only away. Of a topic without a \
             number, the partitions without a leader are meant.
 
+            Consumer groups that have read beyond the best copy are set back to its end. For one \
+            that has members, the command is shown that does it once they are stopped, and \
+            the status is 1.
+
             If no copy is left, --empty lets a partition begin again without records, at the \
             highest offset that a consumer group has committed for it. That is refused while a \
             copy may still be used: first start its brokers with new disks, or decommission them.
@@ -58,7 +62,8 @@ struct Recover: ToolCommand {
                         """
                 )
             }
-            await Self.warnOfReaders(beyond: ends, client)
+            let read = ends.filter { !Self.isInternal($0.key) }
+            let named = await Self.nameGroups(beyond: read, recovering: partitions, client)
             let bare = ends.values.count { $0 == 0 }
             let loss = bare == 0 ? "" : ", \(bare) without any record"
             let count = Words.count(ends.count, "partition")
@@ -75,16 +80,45 @@ struct Recover: ToolCommand {
             else {
                 throw ToolFailure(.refused, "nothing was changed")
             }
-            let failures = try await client.recover(partitions)
-            for failure in failures {
-                Terminal.say("martlet topic: cannot recover '\(failure.partition)'")
+            // Internal topics come first: then the groups that they keep can be asked, too.
+            var failures = try await Self.recover(partitions.filter(Self.isInternal), client)
+            let readers = await Self.readers(of: Array(read.keys), besides: named, client)
+            var areAllSetBack = true
+            let others = partitions.filter { !Self.isInternal($0) }
+            failures += try await Self.recover(others, client) { partition in
+                let own = readers.filter { $0.partition == partition }
+                let isDone = await Self.setBack(own, shownEnd: read[partition], client)
+                areAllSetBack = areAllSetBack && isDone
             }
-            for partition in partitions
-            where !failures.contains(where: { $0.partition == partition }) {
-                try await Self.follow(partition, client)
+            if let failure = failures.first { throw failure }
+            guard areAllSetBack else {
+                throw ToolFailure(.refused, "the recovery is done, but not all groups are set back")
             }
-            if let first = failures.first { throw first.error }
         }
+    }
+
+    /// Whether a partition belongs to a topic of the brokers themselves, which no group reads.
+    static func isInternal(_ partition: PartitionName) -> Bool {
+        TopicName(partition.topic)?.isInternal == true
+    }
+
+    /// Lets partitions go on from their best copies; gives the errors of those that do not.
+    private static func recover(
+        _ partitions: [PartitionName],
+        _ client: ClusterClient,
+        afterEach: (PartitionName) async -> Void = { _ in }
+    ) async throws -> [KafkaClientError] {
+        guard !partitions.isEmpty else { return [] }
+        let failures = try await client.recover(partitions)
+        for failure in failures {
+            Terminal.say("martlet topic: cannot recover '\(failure.partition)'")
+        }
+        let failed = Set(failures.map(\.partition))
+        for partition in partitions where !failed.contains(partition) {
+            try await follow(partition, client)
+            await afterEach(partition)
+        }
+        return failures.map(\.error)
     }
 
     /// The partitions that are named, or those of a topic that have no leader; each of them once.
