@@ -21,9 +21,10 @@ extension Replica {
     /// Whether a client's batch of so many bytes may be judged and proposed now; if not, it has to
     /// ``waitForRoom(for:then:)``.
     public func takeRoom(for bytes: Int) -> Bool {
+        let storage = storage
         // The answer to an open question forgets what has passed, so nothing may pass before it.
-        storage.line.waiting.isEmpty && storage.line.askedAt == nil
-            && manager.takeRoom(for: bytes, in: storage)
+        guard storage.line.waiting.isEmpty, storage.line.askedAt == nil else { return false }
+        return !storage.disk.isNearLimit || manager.takeRoom(for: bytes, in: storage)
     }
 
     /// Calls `body` on the event loop when it is a batch's turn; with false if there is no room.

@@ -82,12 +82,12 @@ final class FrameBuilder {
         recordCount += 1
     }
 
-    func add(_ entry: LoggedEntry, group: RaftGroupID) {
+    func add(_ row: EntryRow, _ payload: Payload, group: RaftGroupID) {
         // In a frame, a row's position is the payload's place behind the records.
-        var row = entry.row
+        var row = row
         row.position = UInt64(payloads.byteCount)
         add(row, as: .entry, bytes: WALFormat.entryRecordBytes, group: group)
-        payloads.add(entry.payload)
+        payloads.add(payload)
     }
 
     /// What an entry takes whose batch stands in a segment.

@@ -360,13 +360,14 @@ extension LogWriter {
         if let referred = try refer(to: write, from: start, of: store, limit: limit) {
             return referred[...]
         }
+        // Through a span no entry is copied.
+        let entries = write.entries.span
         var end = start
-        while end < write.entries.count {
-            let entry = write.entries[end]
-            let bytes = frame.bytes(adding: FrameBuilder.bytes(of: entry))
+        while end < entries.count {
+            let bytes = frame.bytes(adding: FrameBuilder.bytes(of: entries[end]))
             // One entry alone may be longer than a frame usually gets.
             guard bytes <= limit || (frame.isEmpty && bytes <= left) else { break }
-            frame.add(entry, group: write.group)
+            frame.add(entries[end].row, entries[end].payload, group: write.group)
             end += 1
         }
         return write.entries[start..<end]

@@ -97,7 +97,7 @@ extension LogWriter {
         for place in entries.indices {
             let entry = entries[place]
             guard let segment = entry.place, segment.isWritten else {
-                frame.add(entry, group: write.group)
+                frame.add(entry.row, entry.payload, group: write.group)
                 continue
             }
             references.bytes += entry.payload.count

@@ -239,14 +239,16 @@ final class Segment {
             for place in entries.indices { context.add(entries[place].row) }
             return try finish(entries, context)
         }
-        for place in entries.indices {
-            var row = entries[place].row
+        // Through a span no entry is copied.
+        let span = entries.span
+        for place in span.indices {
+            var row = span[place].row
             if row.flags.contains(.side) {
-                row.position = try writeSide(entries[place], context)
+                row.position = try writeSide(span[place].payload, context)
             } else {
                 // An entry without payload remembers where the batches end.
                 row.position = start + UInt64(context.batches.byteCount)
-                context.batches.add(entries[place].payload)
+                context.batches.add(span[place].payload)
             }
             context.add(row)
         }
@@ -315,13 +317,13 @@ final class Segment {
     }
 
     private func writeSide(
-        _ entry: LoggedEntry,
+        _ payload: Payload,
         _ context: SegmentContext
     ) throws(DiskError) -> UInt64 {
         let file = try openSide(context)
         let position = sideBytes
-        try file.write(entry.payload.copyBytes(), at: position)
-        sideBytes += UInt64(entry.payload.count)
+        try file.write(payload.copyBytes(), at: position)
+        sideBytes += UInt64(payload.count)
         return position
     }
 

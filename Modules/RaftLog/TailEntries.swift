@@ -43,7 +43,7 @@ struct TailEntries {
     /// An entry as consensus knows it.
     func raftEntry(at index: LogIndex) -> Entry? {
         guard let row = row(at: index) else { return nil }
-        let payload = entries[head + Int(index - first)].payload
+        let payload = entries.span[head + Int(index - first)].payload
         return Entry(term: row.term, index: index, type: row.type, payload: payload)
     }
 

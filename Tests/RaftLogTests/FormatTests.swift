@@ -70,7 +70,7 @@ import Testing
         let builder = FrameBuilder(copiedPayloadBytesMax: 64)
         builder.reset()
         builder.add(.hardState(HardState(term: 3, vote: 1, commit: 7)), group: 1001)
-        builder.add(LoggedEntry(row: Self.row, payload: Payload([1, 2, 3, 4])), group: 1001)
+        builder.add(Self.row, Payload([1, 2, 3, 4]), group: 1001)
         let parts = builder.finish(file: 5, frame: 9, position: 4096, directory: Self.directory)
         let frame = parts.flatMap { Array($0) }
         #expect(WALFormat.seed(Self.directory, file: 5, position: 4096) == 1_277_520_287)

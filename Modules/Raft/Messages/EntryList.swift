@@ -57,7 +57,11 @@ public struct EntryList: Sendable {
             if count == 1 { try body(one) }
             return
         }
-        for place in many.indices { try body(many[place]) }
+        for place in many.indices {
+            // Field by field: to copy the whole entry, the compiler would call the runtime.
+            let (term, index, type) = (many[place].term, many[place].index, many[place].type)
+            try body(Entry(term: term, index: index, type: type, payload: many[place].payload))
+        }
     }
 
     /// Adds the entries from a place on to an array.

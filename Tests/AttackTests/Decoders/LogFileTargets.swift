@@ -150,7 +150,7 @@ extension FuzzTarget {
         builder.reset()
         for record in records { builder.add(record, group: identity.group) }
         for row in entries {
-            builder.add(LoggedEntry(row: row, payload: Payload(payload)), group: identity.group)
+            builder.add(row, Payload(payload), group: identity.group)
         }
         let parts = builder.finish(file: 1, frame: 1, position: 0, directory: directory)
         let repeated = repeats.flatMap { $0.encoded(for: identity.group) }
