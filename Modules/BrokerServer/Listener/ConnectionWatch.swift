@@ -12,6 +12,8 @@ final class ConnectionWatch {
     private var watched: [KafkaConnection] = []
     /// Those that have more to do than belongs into one turn.
     private var later: [KafkaConnection] = []
+    /// How long each connection may go on before it has to wait there.
+    var turns = DispatchTurns()
     private var lines = LineBudget<String>()
 
     /// A pause in which the loop looks after everybody else.

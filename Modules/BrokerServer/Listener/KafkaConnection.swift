@@ -195,14 +195,10 @@ extension KafkaConnection {
 
     /// Dispatches whole frames; says whether it stopped at a limit, before they ran out.
     private func dispatchFrames() -> Bool {
-        let end = NIODeadline.now() + Self.turnMax
-        var count = 0
+        var turn = DispatchTurns.begin(of: self, at: .now())
+        var goesOn = true
         while !isClosing {
-            // A request takes its time also when it is answered later.
-            guard mayDispatch, count < Self.turnFramesMax, count == 0 || .now() < end else {
-                return true
-            }
-            count += 1
+            guard mayDispatch, goesOn else { return true }
             do {
                 var frame = next
                 if frame == nil {
@@ -219,6 +215,8 @@ extension KafkaConnection {
                     return true
                 }
                 dispatch(frame)
+                let key: Int16? = frame.getInteger(at: frame.readerIndex)
+                goesOn = broker.watch.turns.goesOn(&turn, after: key, at: .now())
             } catch {
                 close(.frame(error))
             }
@@ -228,11 +226,6 @@ extension KafkaConnection {
 
     /// Drops a long text: a client may send 32 KiB, and it would count as nobody's memory.
     private static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
-
-    /// After this time no further request is dispatched, and other connections get their turn.
-    private static let turnMax = TimeAmount.milliseconds(1)
-    /// How many requests of one connection are dispatched at a time.
-    private static let turnFramesMax = 500
 
     /// Whether a frame may be dispatched, if its answer may be long.
     ///
