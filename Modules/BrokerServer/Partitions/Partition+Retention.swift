@@ -64,6 +64,7 @@ extension Partition {
     func tend(now: Int64) -> Bool {
         recentRejections.forgetIfOld()
         forgetCleanedTransactions()
+        abortsOfUsers.follow(producers.transactions)
         guard isConfirmedLeader, !isTending else { return false }
         if history.open.bytes > 0, openNoticed == nil { openNoticed = now }
         let noticed = openNoticed ?? now

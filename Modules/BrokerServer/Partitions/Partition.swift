@@ -86,6 +86,8 @@ public final class Partition {
     var shareLeader: ShareLeader?
     /// Batches that wait until their transactions are confirmed.
     var confirmations = TransactionConfirmations()
+    /// Whose the aborted transactions are; only `__consumer_offsets` tells users apart.
+    var abortsOfUsers = AbortsOfUsers()
     /// The messages that consumers do not see yet; nil until there has been one.
     var delays: PartitionDelays?
     /// Where the log begins, and what its segments hold.

@@ -42,6 +42,7 @@ extension Partition {
         completion: @escaping (KafkaError) -> Void
     ) {
         guard isConfirmedLeader, let replica else { return completion(.notLeaderOrFollower) }
+        let user = confirmations.user(of: marker.producerID)
         confirmations.void(marker.producerID)
         switch producers.check(marker) {
         case .coordinatorFenced: completion(.transactionCoordinatorFenced)
@@ -54,6 +55,10 @@ extension Partition {
             // The first one may still be on its way.
             replica.confirm(highWatermark, .committed) { completion($0.kafkaError) }
         case .write:
+            if let user, !marker.isCommit, producers.standing(of: marker.producerID)?.isOpen == true
+            {
+                abortsOfUsers.note(user, at: highWatermark)
+            }
             let batch = marker.batch(time: produces.shard.unixMilliseconds)
             appendOwn(batch) { completion($0.kafkaError) }
         }
@@ -92,7 +97,7 @@ extension Partition {
     ///
     /// - Parameters:
     ///   - adds: as in ``TransactionVerifier``.
-    ///   - user: from whose share of the open transactions it takes its place.
+    ///   - user: from whose share of the open and the aborted transactions it takes its place.
     ///   - enter: called on the event loop, perhaps before this returns. After `none` it appends
     ///     the batch before it returns: what comes later needs another look.
     func enterTransaction(
@@ -129,17 +134,35 @@ extension Partition {
         _ question: TransactionConfirmations.Question,
         _ enter: @escaping (KafkaError) -> Void
     ) {
-        let isOpen = producers.standing(of: question.producerID)?.isOpen == true
-        let own = question.user.map { confirmations.count(of: $0) }
-        guard
-            isOpen || confirmations.contains(question.producerID)
-                || !producers.transactions.isFull(with: confirmations.beginning, own: own)
+        let standing = producers.standing(of: question.producerID)
+        let openEpoch = standing?.isOpen == true ? standing?.epoch : nil
+        guard confirmations.contains(question.producerID) || hasRoom(for: question, openEpoch)
         else { return enter(.policyViolation) }
-        switch confirmations.wait(for: question, isOpen: isOpen, enter) {
+        switch confirmations.wait(for: question, isOpen: openEpoch != nil, enter) {
         case .asks(let question, let number): ask(question, number)
         case .waits: break
         case .refused: enter(.notEnoughReplicas)
         }
+    }
+
+    /// Whether the partition can remember the transaction that is asked about.
+    ///
+    /// - Parameter openEpoch: that of the producer's open transaction; nil if it has none here.
+    private func hasRoom(
+        for question: TransactionConfirmations.Question,
+        _ openEpoch: Int16?
+    ) -> Bool {
+        if let openEpoch {
+            // A later epoch is the next transaction, which comes before the marker of this one.
+            guard question.epoch > openEpoch else { return true }
+        } else {
+            let own = question.user.map { confirmations.count(of: $0) }
+            if producers.transactions.isFull(with: confirmations.beginning, own: own) {
+                return false
+            }
+        }
+        let aborts = question.user.map { abortsOfUsers.count(of: $0) } ?? 0
+        return !producers.transactions.hasTooManyAborted(own: aborts)
     }
 
     private func ask(_ question: TransactionConfirmations.Question, _ number: UInt64) {

@@ -59,6 +59,9 @@ struct TransactionConfirmations {
     /// Whose transaction a producer was confirmed for by this leader; nil if for none.
     func transactionalID(of producerID: Int64) -> String? { confirmed[producerID]?.transactionalID }
 
+    /// For which user a producer was confirmed by this leader; nil if for none.
+    func user(of producerID: Int64) -> Principal? { confirmed[producerID]?.user }
+
     /// What became of something that is to wait.
     enum Wait: Equatable {
         /// It waits, and this must be asked now.

@@ -44,8 +44,7 @@ struct TransactionHistory: Equatable, Sendable {
         self.aborted = aborted
     }
 
-    /// Whether the partition can remember no more transactions than it has, and others that are
-    /// about to begin.
+    /// Whether no more transactions may be open than there are, and others that are about to begin.
     ///
     /// There is room for twice `openMax`, and a user gets more only while having less than what is
     /// still free. So one user can take half of it, the next one half of the rest, and so on.
@@ -53,8 +52,14 @@ struct TransactionHistory: Equatable, Sendable {
     func isFull(with beginning: Int, own: Int?) -> Bool {
         // `own` also has transactions that are confirmed and not yet in the log.
         let all = max(open.count + beginning, own ?? 0)
-        return all + (own ?? all) >= 2 * Self.openMax || aborted.count >= Self.abortedMax
+        return all + (own ?? all) >= 2 * Self.openMax
     }
+
+    /// Whether no transaction may begin, since there is no room to remember its abort.
+    ///
+    /// As with the open ones, a user gets more only while having less than what is still free.
+    /// - Parameter own: how many of the aborted ones belong to the user who asks; 0 for no user.
+    func hasTooManyAborted(own: Int) -> Bool { aborted.count + own >= Self.abortedMax }
 
     /// Notes the first batch of a transaction, which lies behind all others.
     mutating func begin(_ transaction: Open) { open.append(transaction) }

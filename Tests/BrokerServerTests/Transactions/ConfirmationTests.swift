@@ -292,6 +292,54 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `one user cannot take the aborted transactions that others need`() throws {
+        let stage = try Stage()
+        let (partition, eve) = (stage.partition, Principal("eve"))
+        let old = AbortedTransaction(
+            producerID: 1,
+            firstOffset: 0,
+            lastOffset: 0,
+            lastStableOffset: 1
+        )
+        let many = repeatElement(old, count: TransactionHistory.abortedMax - 2)
+        partition.retention = .never
+        partition.producers = ProducerState(
+            producersMax: 10,
+            committed: [:],
+            lostIndex: 0,
+            transactions: TransactionHistory(aborted: .init(many))
+        )
+        /// Whether it is let in; it has a record then, unless it `writes` none.
+        func begins(_ id: Int64, epoch: Int16 = 0, of user: Principal, writes: Bool = true) -> Bool
+        {
+            var result: KafkaError?
+            partition.enterTransaction("x", producerID: id, epoch: epoch, adds: true, user: user) {
+                result = $0
+            }
+            if result == nil { stage.verifier.answer(.none) }
+            guard result == KafkaError.none else { return false }
+            let batch = transactionalBatch("offset", 0, producer: id, epoch: epoch)
+            if writes { partition.appendOwn(Array(batch.readableBytesView)) { _ in } }
+            stage.manual.settle()
+            return true
+        }
+        #expect(begins(5, of: eve) && begins(6, of: eve, writes: false))
+        #expect(stage.end(DrawnLog.marker(producer: 5)) == KafkaError.none)
+        #expect(stage.end(DrawnLog.marker(producer: 6, commits: false)) == KafkaError.none)
+        #expect(partition.abortsOfUsers.count(of: eve) == 0, "neither has to be remembered")
+        #expect(begins(7, of: eve) && begins(8, of: eve))
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        partition.tend(now: stage.manual.broker.shard.unixMilliseconds)
+        #expect(!begins(9, of: eve), "she has as many as are free")
+        #expect(!begins(8, epoch: 1, of: eve), "also before the marker of her last one")
+        #expect(begins(8, of: eve, writes: false), "an open one goes on")
+        #expect(begins(10, of: Principal("alice")))
+        partition.producers.trim(before: partition.highWatermark)
+        partition.tend(now: stage.manual.broker.shard.unixMilliseconds)
+        #expect(partition.abortsOfUsers.count(of: eve) == 0 && begins(11, of: eve))
+        stage.manual.close()
+    }
+
     @Test func `a compacted log with many aborted transactions ends its segment`() throws {
         let stage = try Stage()
         let partition = stage.partition
