@@ -41,8 +41,7 @@ struct TopicActivity {
         for (place, partition) in table.all.enumerated() {
             let found = Found(
                 traffic: partition.traffic,
-                bytes: partition.compaction == nil
-                    ? partition.history.bytes : partition.storedHistory.bytes,
+                bytes: partition.storedBytes,
                 end: partition.isConfirmedLeader ? partition.highWatermark.rawValue : -1
             )
             logBytes &+= found.bytes

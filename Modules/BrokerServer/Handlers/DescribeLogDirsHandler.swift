@@ -48,7 +48,7 @@ enum DescribeLogDirsHandler {
             return Log(
                 topic: partition.topic,
                 partition: partition.id,
-                bytes: partition.history.bytes,
+                bytes: partition.storedBytes,
                 directory: partition.replica?.log.directoryID
             )
         }

@@ -84,7 +84,7 @@ extension Shard {
     func noteTopics() {
         var notes = TopicMetrics.Notes()
         for partition in table.all {
-            notes.logBytes[partition.topic, default: 0] &+= partition.storedHistory.bytes
+            notes.logBytes[partition.topic, default: 0] &+= partition.storedBytes
             // One more than is shown lets the registry say that there are too many.
             guard notes.ends.count <= MetricsRegistry.seriesMax, partition.holdsClientRecords,
                 partition.isConfirmedLeader

@@ -33,7 +33,7 @@ struct LogHistory: Equatable, Sendable {
     private(set) var ended: Deque<Segment>
     /// The one that grows.
     private(set) var open: Segment
-    /// The bytes of all of them, without the notes of share groups.
+    /// The bytes of all of them before any cleaning, without the notes of share groups.
     private(set) var bytes: UInt64
     /// How many bytes of the open segment are notes of share groups.
     private var shareBytes: UInt64 = 0

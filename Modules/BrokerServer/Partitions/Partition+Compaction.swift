@@ -32,7 +32,13 @@ extension Partition {
         cleaning.failures >= 3 && cleaning.dueSince != nil && compaction != nil
     }
 
-    /// The log's history with the bytes that there really are.
+    /// The size of this replica, for all who show it: `history` knows nothing of cleanings.
+    var storedBytes: UInt64 {
+        guard let log = replica?.log, log.hasCleanedRecords else { return history.bytes }
+        return log.cleanedBytes &+ history.bytes &- history.bytes(before: log.entriesStartOffset)
+    }
+
+    /// The log's history for retention, with a guess at what cleaning has left of each segment.
     var storedHistory: LogHistory {
         guard let log = replica?.log else { return history }
         return history.cleaned(

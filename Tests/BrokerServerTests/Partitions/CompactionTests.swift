@@ -175,15 +175,15 @@ import Testing
         }
     }
 
-    /// Reads to the end, as a consumer does: the keys with their last values, and how many records.
+    /// Reads to the end, as a consumer does: the keys with their last values, and how much came.
     private static func read(
         _ client: TestClient
-    ) async throws -> (table: [String: String], count: Int) {
-        var (table, count, offset) = ([String: String](), 0, Int64(0))
+    ) async throws -> (table: [String: String], count: Int, bytes: Int) {
+        var (table, count, bytes, offset) = ([String: String](), 0, 0, Int64(0))
         while true {
             let part = try await ServingTests.fetch(client, ServingTests.fetchRequest("t", offset))
             #expect(part.errorCode == 0)
-            guard offset < part.highWatermark else { return (table, count) }
+            guard offset < part.highWatermark else { return (table, count, bytes) }
             var rest = part.records ?? ByteBuffer()
             let before = offset
             while let length = rest.getInteger(at: rest.readerIndex + 8, as: Int32.self),
@@ -199,6 +199,7 @@ import Testing
                     table[key] = record.value.map { String(decoding: $0, as: UTF8.self) }
                     count += 1
                 }
+                bytes += batch.count
                 offset = header.lastOffset.rawValue + 1
             }
             try #require(offset > before, "nothing leads on from offset \(before)")
@@ -249,6 +250,52 @@ import Testing
         #expect(next.baseOffset == 300)
         await other.close()
         try await again.stop()
+    }
+
+    @Test func `the size of a partition is what cleaning has left and what came later`()
+        async throws
+    {
+        let broker = try await Self.broker()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        // Many small records of which none stays, then a large one: offsets say nothing of bytes.
+        let large = String(repeating: "x", count: 5_000)
+        for (count, value) in [(100, "small"), (1, large)] {
+            let records = (0..<count).map { _ in (key: "k", value: value as String?) }
+            let other = [(key: "first \(count)", value: "" as String?)]
+            _ = try await ServingTests.produce(client, "t", Self.batch(other + records))
+            try await broker.reference.run { broker in
+                guard let partition = broker.shard.table.partition("t", 0) else { return }
+                partition.endSegment(now: 2_000)
+            }
+        }
+        try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
+        try await eventually {
+            try await broker.reference.run { $0.shard.upkeep.cleanLogs() }
+            return try await Self.read(client).count == 3
+        }
+        // It stays cleaned if the topic is compacted no more.
+        try await Self.configure(broker, [ConfigEntry("cleanup.policy", "delete")])
+        _ = try await ServingTests.produce(client, "t", Self.batch([("k", "later")]))
+        let bytes = try await Self.read(client).bytes
+        var request = DescribeLogDirsRequest()
+        request.topics = nil
+        let answer = try await client.call(
+            .describeLogDirs,
+            4,
+            request,
+            DescribeLogDirsResponse.self
+        )
+        let topic = answer.results.first?.topics.first { $0.name == "t" }
+        #expect(topic?.partitions.first?.partitionSize == Int64(bytes))
+        let shown = try await broker.reference.run { broker in
+            var activity = TopicActivity()
+            activity.look(at: broker.shard.table)
+            return activity.logBytes
+        }
+        #expect(shown == UInt64(bytes))
+        await client.close()
+        try await broker.stop()
     }
 
     /// Many old segments are cleaned to the end like a single one, though nothing is written.
