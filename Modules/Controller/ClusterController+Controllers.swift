@@ -147,11 +147,20 @@ extension ClusterController {
     func ask(
         _ id: ControllerID,
         at address: String,
-        _ leaderState: LeaderState,
-        _ request: ControllerDiscoverRequest = ControllerDiscoverRequest()
+        _ leaderState: LeaderState
     ) async -> ControllerDiscoverResponse? {
+        try? await discover(id, at: address, leaderState, ControllerDiscoverRequest())
+    }
+
+    /// Asks likewise, and throws why there is no answer.
+    func discover(
+        _ id: ControllerID,
+        at address: String,
+        _ leaderState: LeaderState,
+        _ request: ControllerDiscoverRequest
+    ) async throws(InterBrokerError) -> ControllerDiscoverResponse {
         let target = InterBrokerTarget(id: id.rawValue, address: address)
-        return try? await communicator(leaderState, limit: Self.questionMax).send(
+        return try await communicator(leaderState, limit: Self.questionMax).send(
             request,
             to: target
         )
@@ -244,6 +253,7 @@ extension ClusterController {
         let leaderState = try requireLeaderState()
         guard let view = await proposer.quorum() else { throw notLeading() }
         let voters = view.members.voters + view.members.votersOutgoing
+        let faults = certificateFaults
         return DescribeControllersResponse(
             leaderID: configuration.id,
             epoch: leaderState.epoch,
@@ -257,10 +267,11 @@ extension ClusterController {
                     // A vote that the metadata do not know yet may still be taken back.
                     isVoter: replica.state != .joining && voters.contains(replica.node),
                     isActive: view.isActive(replica.node),
-                    match: view.peer(replica.node)?.match ?? 0
+                    match: view.peer(replica.node)?.match ?? 0,
+                    refusal: faults.first { $0.id == replica.id && $0.cutsOff }?.trouble.what
                 )
             },
-            troubles: logTroubles(view) + machineTroubles
+            troubles: logTroubles(view) + faults.map(\.trouble) + machineTroubles
         )
     }
 }

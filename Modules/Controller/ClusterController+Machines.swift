@@ -3,17 +3,31 @@ import InterBrokerProtocol
 import Metadata
 import Model
 
-/// What a leader has heard of the machines of other daemons: their clocks, and controllers' disks.
+/// What a leader has heard of the machines of other daemons: their clocks, and controllers' disks
+/// and certificates.
 ///
 /// A clock is kept as its Unix time less the leader's uptime, in milliseconds: that stays the same
 /// while time passes, and when the leader's own clock is set.
 struct MachineWatch {
     fileprivate var brokerClocks: [BrokerID: Int64] = [:]
     fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
+    fileprivate var certificateFaults: [ControllerID: [CertificateFault]] = [:]
     /// Where the controllers' log ended at the last look, and at the one before.
     fileprivate var logEnds: (last: LogIndex, before: LogIndex) = (0, 0)
     /// When the other controllers are asked again; nil while they are being asked.
     fileprivate var nextLook: Duration? = .zero
+}
+
+/// What is wrong with a certificate of a controller.
+struct CertificateFault {
+    let id: ControllerID
+    let what: String
+    /// Whether it keeps other daemons from making new connections.
+    let cutsOff: Bool
+
+    var trouble: TroubleReport {
+        TroubleReport(what: what, advice: CertificateReport.renewalAdvice)
+    }
 }
 
 extension ClusterController {
@@ -57,8 +71,21 @@ extension ClusterController {
             leaderState?.machines.logEnds = (view.lastIndex, asker.machines.logEnds.last)
         }
         for other in others {
-            let request = ControllerDiscoverRequest(wantsCondition: true)
-            let found = await ask(other.id, at: other.address, asker, request)?.condition
+            let request = ControllerDiscoverRequest(wantsCertificates: true, wantsCondition: true)
+            var found: ControllerCondition?
+            var faults: [CertificateFault] = []
+            do throws(InterBrokerError) {
+                let told = try await discover(other.id, at: other.address, asker, request)
+                found = told.condition
+                faults = expired(told.certificates ?? [], of: other.id)
+            } catch {
+                // Raft's streams were opened earlier and go on, so nothing else shows this.
+                if let fault = error.certificateFault {
+                    let what = "no new connection to controller \(other.id) can be made: \(fault)"
+                    faults = [CertificateFault(id: other.id, what: what, cutsOff: true)]
+                }
+            }
+            leaderState?.machines.certificateFaults[other.id] = faults
             let machine = found.map {
                 (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
             }
@@ -66,6 +93,20 @@ extension ClusterController {
         }
         let next = clock.now + Self.machinePause
         leaderState?.machines.nextLook = next
+    }
+
+    private func expired(_ all: [CertificateReport], of id: ControllerID) -> [CertificateFault] {
+        all.filter { $0.isOwnAndExpired(at: clock.unixMilliseconds) }.map {
+            let what = "the \($0.purpose) certificate of controller \(id) has expired"
+            return CertificateFault(id: id, what: what, cutsOff: $0.purpose == "peer")
+        }
+    }
+
+    /// What is wrong with the certificates of all controllers.
+    var certificateFaults: [CertificateFault] {
+        var faults = leaderState?.machines.certificateFaults ?? [:]
+        faults[configuration.id] = expired(configuration.certificates(), of: configuration.id)
+        return store.metadata.controllerReplicas.flatMap { faults[$0.id] ?? [] }
     }
 
     /// Says so if a change has waited from one look to the next, and still does.

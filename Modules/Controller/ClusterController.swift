@@ -1,5 +1,5 @@
 public import InterBroker
-import InterBrokerProtocol
+public import InterBrokerProtocol
 public import Logging
 import Metadata
 public import Model
@@ -39,6 +39,8 @@ public actor ClusterController {
         public var changeHistoryDays = 90
         /// Whether the feature level is raised as soon as every daemon knows the next one.
         public var raisesFeatureLevel = true
+        /// The certificates that this daemon uses at present; none.
+        public var certificates: @Sendable () -> [CertificateReport] = { [] }
 
         /// Describes a controller.
         public init(id: ControllerID) { self.id = id }

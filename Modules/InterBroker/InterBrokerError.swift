@@ -38,6 +38,14 @@ public enum InterBrokerError: Error, Equatable, Sendable, CustomStringConvertibl
         }
     }
 
+    /// What is wrong with the certificate of the daemon that was called; nil for other failures.
+    public var certificateFault: String? {
+        guard case .connectFailed(_, let reason) = self, reason.contains("the certificate") else {
+            return nil
+        }
+        return reason
+    }
+
     /// The `result` label of `martlet_inter_broker_requests_total`.
     var result: String {
         switch self {

@@ -111,7 +111,8 @@ extension QuorumDescription {
                 address: addresses[$0.replicaId],
                 isVoter: true,
                 isActive: $0.lastFetchTimestamp >= 0 || $0.replicaId == partition.leaderId,
-                end: $0.logEndOffset
+                end: $0.logEndOffset,
+                takesConnections: $0.refusal.isEmpty
             )
         }
         let learners = partition.observers.map {

@@ -231,7 +231,7 @@ public struct QuorumDescription: Equatable, Sendable {
     public var committed: Int64
     /// Every controller, voters first, each part in order of numbers.
     public var controllers: [ControllerDescription]
-    /// What the leader finds wrong with controllers' disks and daemons' clocks.
+    /// What the leader finds wrong with controllers' disks and certificates, and daemons' clocks.
     public var troubles: [DaemonTrouble] = []
 }
 
@@ -247,6 +247,8 @@ public struct ControllerDescription: Equatable, Sendable {
     public var isActive: Bool
     /// The last entry of the metadata log that it is known to hold.
     public var end: Int64
+    /// False for a voter whose certificate is refused, so that only its old connections work.
+    public var takesConnections = true
 }
 
 /// One setting of a topic.

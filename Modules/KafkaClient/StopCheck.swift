@@ -78,4 +78,18 @@ extension QuorumDescription {
         )
         return isAtRisk ? voters.filter { !$0.isActive }.map(\.id) : []
     }
+
+    /// The voters that take no new connections, if a quorum would need them without this one.
+    ///
+    /// An election needs new connections. A follower that takes none itself is not held back: a
+    /// restart may be what mends it.
+    public func cutOff(withoutController id: Int32) -> [Int32] {
+        let voters = controllers.filter(\.isVoter)
+        guard let own = voters.first(where: { $0.id == id }), own.isActive,
+            own.takesConnections || id == leader
+        else { return [] }
+        let others = voters.filter { $0.id != id && $0.isActive }
+        guard others.count(where: \.takesConnections) <= voters.count / 2 else { return [] }
+        return others.filter { !$0.takesConnections }.map(\.id)
+    }
 }

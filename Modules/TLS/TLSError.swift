@@ -12,6 +12,8 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     case notValidNow(path: String)
     /// The certificate is another daemon's.
     case wrongURI(path: String, found: [String], expected: String)
+    /// Daemons that believe these authorities would refuse the certificate.
+    case notVouchedFor(path: String, authorities: String)
     /// A line of the list of refused serial numbers is no number.
     case noSerialNumber(path: String, line: Int)
     /// Clients' certificates are asked for, and no authority is named that could vouch for them.
@@ -33,6 +35,9 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
         case .wrongURI(let path, let found, let expected):
             "the certificate in \(path) names "
                 + (found.isEmpty ? "no URI" : found.joined(separator: ", ")) + ", not \(expected)"
+        case .notVouchedFor(let path, let authorities):
+            "no authority in \(authorities) vouches for the certificate in \(path) as that of a "
+                + "server and a client, so other daemons would refuse it"
         case .noSerialNumber(let path, let line):
             "\(path):\(line): not a serial number in hexadecimal digits"
         case .noAuthorities: "no authority is named whose client certificates are accepted"

@@ -54,7 +54,8 @@ public final class TLSIdentity: Sendable {
 
     /// Reads the files again; after an error everything stays as it was.
     ///
-    /// A certificate of somebody else does not replace the right one.
+    /// A certificate of somebody else does not replace the right one. Daemons, which have a URI,
+    /// also keep files whose authorities vouch for the own certificate rather than take others.
     ///
     /// - Parameter now: seconds since 1970. A certificate that is not valid then does not replace
     ///   one that is.
@@ -68,6 +69,11 @@ public final class TLSIdentity: Sendable {
             !CertificateSummary(new).isValid(at: now), CertificateSummary(old).isValid(at: now)
         {
             throw .notValidNow(path: files.certificate)
+        }
+        if uri != nil, let authorities = files.authorities, try found.distrustsItself(),
+            try !held.distrustsItself()
+        {
+            throw .notVouchedFor(path: files.certificate, authorities: authorities)
         }
         material.withLock { $0 = found }
         return true

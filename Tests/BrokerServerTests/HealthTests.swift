@@ -278,6 +278,19 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `an own certificate that has expired is a trouble`() async throws {
+        let reports = [("server", 1), ("server_ca", 1), ("peer", Int64.max)].map {
+            CertificateReport(purpose: $0, name: "b1", issuer: "", serial: "1", notAfter: $1)
+        }
+        let broker = try await TestBroker.start { $0.certificates = { reports } }
+        let health = try await broker.reference.run { broker in
+            broker.shard.lookForTroubles()
+            return broker.lookAtPartitions()
+        }
+        #expect(health.isServing && health.remarks == ["its server certificate has expired"])
+        try await broker.stop()
+    }
+
     @Test func `a trouble counts for a minute after it was last seen`() {
         let (troubles, start) = (Troubles(), NIODeadline.uptimeNanoseconds(1))
         troubles.note(.delayedMessages, at: start)

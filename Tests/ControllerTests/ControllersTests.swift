@@ -275,6 +275,34 @@ import Testing
         try await world.settle { try await troubles().count == 1 }
     }
 
+    @Test func `certificates of controllers that have expired are told`() async throws {
+        let world = try await founded([1, 2, 3])
+        func described() async throws -> DescribeControllersResponse {
+            try await world.controller.describeControllers()
+        }
+        let old = CertificateReport(
+            purpose: "server",
+            name: "",
+            issuer: "",
+            serial: "",
+            notAfter: 1
+        )
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(certificates: [old]))
+        let reason = "TLS handshake failed: the certificate has expired"
+        world.brokers.failToConnect(to: "c3:9190", reason)
+        try await world.settle { try await described().troubles?.count == 2 }
+        let found = try await described()
+        #expect(
+            found.troubles?.map(\.what) == [
+                "the server certificate of controller 2 has expired",
+                "no new connection to controller 3 can be made: \(reason)",
+            ]
+        )
+        #expect(found.controllers.map { $0.refusal != nil } == [false, false, true])
+        for id in [2, 3] { world.brokers.answer(at: "c\(id):9190", ControllerDiscoverResponse()) }
+        try await world.settle { try await described().troubles?.isEmpty == true }
+    }
+
     @Test(arguments: [[1], [1, 2, 3]] as [[Int32]])
     func `a change that is not stored for seconds is told`(ids: [Int32]) async throws {
         let world = try await founded(ids)

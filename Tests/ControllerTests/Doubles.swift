@@ -183,6 +183,7 @@ final class FakeBrokers: InterBrokerCommunicator {
     private let groups = Mutex<[RaftGroupID: [NodeID]]>([:])
     /// What answers at an address when it is asked which controller it is.
     private let controllers = Mutex<[String: ControllerDiscoverResponse]>([:])
+    private let reasons = Mutex<[String: String]>([:])
 
     init(_ ids: ClosedRange<Int32>) {
         for id in ids {
@@ -260,6 +261,11 @@ final class FakeBrokers: InterBrokerCommunicator {
         controllers.withLock { $0[address] = answer }
     }
 
+    /// Says why no connection is made while nothing answers at an address.
+    func failToConnect(to address: String, _ reason: String) {
+        reasons.withLock { $0[address] = reason }
+    }
+
     func send<Request: InterBrokerRequest>(
         _ request: Request,
         to target: InterBrokerTarget
@@ -268,7 +274,8 @@ final class FakeBrokers: InterBrokerCommunicator {
         if request is ControllerDiscoverRequest {
             let answer = controllers.withLock { $0[target.address] }
             guard let response = answer as? Request.Response else {
-                throw .connectFailed(address: target.address, reason: "connection refused")
+                let reason = reasons.withLock { $0[target.address] } ?? "connection refused"
+                throw .connectFailed(address: target.address, reason: reason)
             }
             return response
         }

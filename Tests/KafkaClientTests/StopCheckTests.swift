@@ -94,4 +94,17 @@ import Testing
         quorum.controllers[1].isActive = true
         #expect(quorum.missing(withoutController: 1) == [])
     }
+
+    @Test func `a controller whose certificate is refused does not help in an election`() {
+        let controllers = [1, 2, 3].map {
+            ControllerDescription(id: $0, isVoter: true, isActive: true, end: 9)
+        }
+        var quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: controllers)
+        func hindrances() -> [[Int32]] { [1, 2, 3].map(quorum.cutOff(withoutController:)) }
+        #expect(hindrances() == [[], [], []])
+        quorum.controllers[1].takesConnections = false
+        #expect(hindrances() == [[2], [], [2]])
+        for place in [0, 2] { quorum.controllers[place].takesConnections = false }
+        #expect(hindrances() == [[2, 3], [], []])
+    }
 }

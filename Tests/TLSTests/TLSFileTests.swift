@@ -69,6 +69,38 @@ import Testing
         #expect(identity.certificate == second)
     }
 
+    @Test(arguments: [-1...7, -9 ... -2] as [ClosedRange<Int64>])
+    func `a daemon takes no certificate that its authorities did not sign`(
+        days: ClosedRange<Int64>
+    ) throws {
+        try folder.make("server", days: days)
+        let files = folder.files("server")
+        let daemon = try TLSIdentity(files, uri: "martlet://broker/1")
+        let (server, first) = (try TLSIdentity(files), daemon.certificate)
+        let other = try CertificateFolder().authority
+        try folder.make("server", by: other)
+        let error = TLSError.notVouchedFor(
+            path: files.certificate,
+            authorities: folder.file("ca.crt")
+        )
+        #expect(throws: error) { try daemon.reload() }
+        #expect(daemon.certificate == first)
+        #expect(try server.reload(), "clients may have another authority than their server")
+    }
+
+    @Test func `a daemon changes to a new authority step by step`() throws {
+        let daemon = try TLSIdentity(folder.files("server"), uri: "martlet://broker/1")
+        let new = try CertificateFolder().authority
+        try folder.write("ca.crt", new.certificate.pem)
+        #expect(throws: TLSError.self, "too early") { try daemon.reload() }
+        try folder.write("ca.crt", folder.authority.certificate.pem + new.certificate.pem)
+        #expect(try daemon.reload())
+        try folder.make("server", by: new)
+        #expect(try daemon.reload())
+        try folder.write("ca.crt", new.certificate.pem)
+        #expect(try daemon.reload())
+    }
+
     @Test func `a certificate that has expired is no reason not to start`() throws {
         try folder.make("server", days: -9 ... -2)
         let identity = try folder.identity("server")

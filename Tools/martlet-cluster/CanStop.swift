@@ -92,6 +92,14 @@ struct CanStop: ToolCommand {
             )
             throw ExitCode(ToolStatus.refused.rawValue)
         }
+        let cutOff = quorum.cutOff(withoutController: id)
+        guard cutOff.isEmpty else {
+            print(
+                "no: the controllers could elect no leader without controller \(id) "
+                    + "(certificate refused: \(Words.list(cutOff)); see martlet cluster doctor)"
+            )
+            throw ExitCode(ToolStatus.refused.rawValue)
+        }
         guard known.isActive else { return print("yes: controller \(id) is away already") }
         print("yes: the controllers keep their quorum without controller \(id)")
         let voters = quorum.controllers.filter(\.isVoter)

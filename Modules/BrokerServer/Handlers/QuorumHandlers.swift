@@ -227,6 +227,7 @@ extension QuorumHandlers {
                 state.logEndOffset = end
                 state.lastFetchTimestamp = heard
                 state.lastCaughtUpTimestamp = caughtUp
+                state.refusal = controller.refusal ?? ""
                 partition.currentVoters.append(state)
             } else {
                 var state = Topic.PartitionData.ObserverState()

@@ -1,3 +1,4 @@
+import InterBrokerProtocol
 import Logging
 import Model
 import NIOCore
@@ -18,6 +19,8 @@ enum Trouble: Equatable, Sendable {
     case connections(ConnectionLimits.Refusal)
     /// The cleaning of a partition fails again and again.
     case compaction(topic: String, partition: Int32)
+    /// The broker's own certificates for these purposes have expired.
+    case certificates([String])
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -27,6 +30,7 @@ enum Trouble: Equatable, Sendable {
         case delayedMessages = "delayed_messages"
         case connections
         case compaction
+        case certificate
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -40,6 +44,7 @@ enum Trouble: Equatable, Sendable {
         case .delayedMessages: .delayedMessages
         case .connections: .connections
         case .compaction: .compaction
+        case .certificates: .certificate
         }
     }
 
@@ -63,6 +68,9 @@ enum Trouble: Equatable, Sendable {
         case .delayedMessages: "there is no room for more delayed messages and retries"
         case .connections(let refusal): "new clients are refused: \(refusal)"
         case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"
+        case .certificates(let purposes):
+            "its \(purposes.joined(separator: " and its ")) certificate "
+                + "\(purposes.count == 1 ? "has" : "have") expired"
         }
     }
 
@@ -89,6 +97,7 @@ enum Trouble: Equatable, Sendable {
         case .compaction:
             "Its log grows meanwhile. The broker's journal says why; a cleaning needs free room "
                 + "on the disk."
+        case .certificates: CertificateReport.renewalAdvice
         }
     }
 }
@@ -129,6 +138,9 @@ extension Shard {
         if let partition = table.all.first(where: \.failsToClean) {
             troubles.note(.compaction(topic: partition.topic, partition: partition.id))
         }
+        guard others.number == 0 else { return }
+        let expired = options.certificates().filter { $0.isOwnAndExpired(at: unixMilliseconds) }
+        if !expired.isEmpty { troubles.note(.certificates(expired.map(\.purpose))) }
     }
 }
 

@@ -28,3 +28,18 @@ public struct CertificateReport: Codable, Equatable, Sendable {
         case notAfter = "not_after"
     }
 }
+
+extension CertificateReport {
+    /// What an operator does about a certificate that has expired.
+    public static let renewalAdvice =
+        "Connections that are open go on, but new ones fail. martlet cert status shows all "
+        + "certificates. Make new ones (martlet cert renew), install them (martlet cert install) "
+        + "and reload the daemon; see martlet-security(7)."
+
+    /// Whether it is the daemon's own, and has expired at a time in Unix milliseconds.
+    ///
+    /// Authorities do not count: an old one may stand in a file beside the one that is used.
+    public func isOwnAndExpired(at unixMilliseconds: Int64) -> Bool {
+        !purpose.hasSuffix("_ca") && notAfter < unixMilliseconds / 1_000
+    }
+}

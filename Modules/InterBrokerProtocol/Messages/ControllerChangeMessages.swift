@@ -158,6 +158,8 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
     public var isActive: Bool
     /// The last entry that it is known to have; 0 if none.
     public var match: LogIndex
+    /// Why no new connection to it can be made; nil if nothing is known, and from older releases.
+    public var refusal: String?
 
     /// Makes a value from its fields.
     public init(
@@ -166,7 +168,8 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         address: String,
         isVoter: Bool,
         isActive: Bool,
-        match: LogIndex
+        match: LogIndex,
+        refusal: String? = nil
     ) {
         self.node = node
         self.directoryID = directoryID
@@ -174,6 +177,7 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         self.isVoter = isVoter
         self.isActive = isActive
         self.match = match
+        self.refusal = refusal
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -183,5 +187,6 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         case isVoter = "voter"
         case isActive = "active"
         case match
+        case refusal
     }
 }
