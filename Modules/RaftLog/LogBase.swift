@@ -195,7 +195,7 @@ private struct BaseParts {
     /// Puts the segments together, and checks that the base ends at the offset where it must.
     func view(upTo end: Offset) throws(RaftLogError) -> GroupView {
         guard files.kind(of: directory) == .directory else {
-            throw .damaged(path: directory, reason: "the directory is missing")
+            throw .damaged(path: directory, reason: FoldedGroup.missingDirectory)
         }
         let names = try readingGroup { () throws(DiskError) in try files.list(directory) }
         let firsts = names.filter { $0.hasSuffix(".entries") }.compactMap(SegmentPath.first)

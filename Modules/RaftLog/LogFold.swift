@@ -33,11 +33,21 @@ struct FoldedGroup: Sendable {
     fileprivate(set) var isUncertain = false
     /// The place after the last entry of the checkpoint.
     let checkpointEnd: LogPoint
+    /// Whether this is an only copy whose directory was missing at an earlier start.
+    private(set) var wasAway = false
+
+    /// Why a group without its directory is suspect; checkpoints keep these words.
+    static let missingDirectory = "the directory is missing"
 
     init(checkpoint state: GroupState) {
         self.state = state
         trusted = state.end.index
         checkpointEnd = state.end
+        guard state.suspicion?.hasSuffix(": \(Self.missingDirectory)") == true else { return }
+        // The directory may be back. Nobody can replace an only copy, so it is looked at again: its
+        // term, vote and end are known. What its files lack is lost and keeps its place.
+        wasAway = state.hasNoOtherVoter
+        self.state.suspicion = wasAway ? nil : "its directory was missing at an earlier start"
     }
 
     init(created identity: GroupIdentity) { self.init(checkpoint: GroupState(identity: identity)) }

@@ -24,9 +24,10 @@ extension Recovery {
         var state = folded.state
         let trusted = folded.trusted
         let hasDirectory = files.kind(of: path) == .directory
+        if folded.wasAway, hasDirectory { state.segments += try laterSegments(of: folded, path) }
         var firsts = state.segments.filter { $0 <= trusted && trusted > state.start.index }[...]
         guard hasDirectory || firsts.isEmpty else {
-            throw .damaged(path: path, reason: "the directory is missing")
+            throw .damaged(path: path, reason: FoldedGroup.missingDirectory)
         }
         var segments: [Segment] = []
         var damaged: [DamagedEntry] = []
@@ -59,6 +60,20 @@ extension Recovery {
         )
         store.damagedEntries = damaged
         return store
+    }
+
+    /// The segments that began after the last checkpoint before a group's directory went missing.
+    ///
+    /// The start without the directory could not write their entries again, so no checkpoint names
+    /// them. Their files are all that is left of these entries.
+    private func laterSegments(
+        of folded: FoldedGroup,
+        _ path: String
+    ) throws(RaftLogError) -> [LogIndex] {
+        let names = try reading { () throws(DiskError) in try files.list(path) }
+        let known = folded.state.segments.last ?? 0
+        let firsts = Set(names.compactMap { SegmentPath.first(in: $0) })
+        return firsts.filter { known < $0 && $0 <= folded.trusted }.sorted()
     }
 
     /// Reads a segment, together with those behind it if nothing tells where it ends.

@@ -270,4 +270,59 @@ import Testing
         try files.removeDirectory("/\(directory)")
         #expect(try Harness(files).groups[1001]?.isSuspect == true)
     }
+
+    /// Starts twice without the group's directory, and puts it back.
+    private func startWithoutDirectory(_ files: MemoryFiles) throws {
+        let directory = "\(Harness.root)/partitions/\(Harness.identity(1001).directoryName)"
+        try files.rename(directory, to: "/away")
+        for _ in 1...2 {
+            let harness = try Harness(files)
+            #expect(harness.groups[1001]?.isSuspect == true)
+            try harness.close()
+        }
+        try files.rename("/away", to: directory)
+        for path in ["/", "\(Harness.root)/partitions"] { try files.syncDirectory(path) }
+    }
+
+    @Test func `an only copy goes on when its directory is back`() throws {
+        let (files, entries) = try closed(isAlone: true)
+        try startWithoutDirectory(files)
+        #expect(try expectHealed(files, entries, "") == 0)
+    }
+
+    @Test func `a replica with other voters stays suspect when its directory is back`() throws {
+        let (files, _) = try closed()
+        try startWithoutDirectory(files)
+        let suspicion = try Harness(files).groups[1001]?.suspicion
+        #expect(suspicion == "its directory was missing at an earlier start")
+    }
+
+    @Test(arguments: [false, true])
+    func `a directory that went missing after a crash gives what it holds, and no more`(
+        losesPower: Bool
+    ) throws {
+        let (files, before) = try closed(isAlone: true)
+        let harness = try Harness(files)
+        harness.run()
+        harness.runsReader = false
+        let log = try #require(harness.groups[1001])
+        // Enough for new segments, which no checkpoint knows.
+        for seed in UInt64(1)...8 {
+            let batch = makeBatch(bytes: 4000, seed: seed)
+            try harness.append(log, term: 4, [batch], commit: log.lastIndex + 1)
+        }
+        let (last, offset) = (log.lastIndex, log.nextOffset)
+        files.restart(after: losesPower ? .everythingUnsynced : .nothing)
+        try startWithoutDirectory(files)
+
+        let again = try Harness(files)
+        let found = try #require(again.groups[1001])
+        #expect(found.suspicion == nil && found.lastIndex == last && found.nextOffset == offset)
+        for entry in before { #expect(try read(again, entry.index)?.get() == [entry]) }
+        #expect(found.damagedEntries.isEmpty == !losesPower)
+        for back in UInt64(0)..<8 {
+            #expect(((try? read(again, last - back)?.get()) == nil) == losesPower)
+        }
+        try again.append(found, term: 5, [nil], commit: last + 1)
+    }
 }
