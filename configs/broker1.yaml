@@ -14,10 +14,11 @@ data_directory: data/broker1
 # Instead of data_directory: a directory on each of several disks. Each replica lies in one of them.
 # The first one also holds what the broker keeps for itself: it cannot do without that one. If
 # another one is missing at a start, or fails, this costs only the replicas there, and the cluster
-# fills them again on the other disks. If you have replaced its disk, create an empty file new-disk at
-# its path (touch /srv/disk2/martlet/new-disk) and restart the broker: it does not take an empty folder
-# for a new disk by itself, since a disk that is not mounted looks the same. Under systemd a path
-# outside of /var/lib/martlet also needs ReadWritePaths= in a drop-in (systemctl edit brokerd).
+# fills them again on the other disks. If you have replaced a disk, the first or another one, create an
+# empty file new-disk at its path (touch /srv/disk2/martlet/new-disk) and restart the broker. Unless all
+# its directories are empty, it does not take an empty folder for a new disk by itself, since a disk
+# that is not mounted looks the same. Under systemd a path outside of /var/lib/martlet also needs
+# ReadWritePaths= in a drop-in (systemctl edit brokerd).
 # default: none | 1 to 32 paths, none inside another
 # data_directories: [/srv/disk1/martlet, /srv/disk2/martlet]
 

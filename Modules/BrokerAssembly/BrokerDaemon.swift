@@ -105,6 +105,7 @@ public final class BrokerDaemon: Sendable {
 
     /// Opens the data directories and starts all Raft groups in them.
     public func recover() async throws {
+        try requireFirstDirectory()
         try common.makeDataDirectory()
         let state: BrokerStateFile
         do {
@@ -121,8 +122,12 @@ public final class BrokerDaemon: Sendable {
     }
 
     func openLog(_ state: BrokerStateFile) throws -> (LogDirectory, [GroupLog]) {
+        let path = settings.dataDirectory
+        let newDisk =
+            settings.dataDirectories.count == 1
+            ? "" : ", make it anew with an empty file \(FurtherDirectories.newDiskName) in it,"
         let remedy = """
-            ; move \(settings.dataDirectory) away and start brokerd again: the other copies of its \
+            ; move \(path) away\(newDisk) and start brokerd again: the other copies of its \
             partitions fill an empty directory. Keep the old one if anything has no other copy
             """
         return try common.openLog(

@@ -36,6 +36,15 @@ struct BrokerDirectories: Sendable {
 // A broker needs its first data directory. Another one that is missing or cannot be read costs only
 // the replicas there, and one that fails later is left out by the next start.
 extension BrokerDaemon {
+    /// Ends the start if the disk of the first data directory may only be not mounted; blocks.
+    func requireFirstDirectory() throws(DaemonFailure) {
+        do {
+            try FurtherDirectories.requireFirst(of: settings.dataDirectories, RealFiles())
+        } catch {
+            throw DaemonFailure(status: .storage, reason: "\(error)")
+        }
+    }
+
     /// Opens all data directories and recovers their groups; blocks.
     ///
     /// - Returns: the directories, the logs of the first shard's groups, and what to remember for

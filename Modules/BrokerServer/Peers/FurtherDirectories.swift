@@ -42,6 +42,8 @@ public struct FurtherDirectories: Equatable, Sendable {
         case same(String, String)
         /// There never was a data directory at the path, and none can be made.
         case unusable(path: String, reason: String)
+        /// The first data directory is not there, although `other` is one.
+        case firstMissing(path: String, other: String, reason: String)
 
         /// A sentence for the log.
         public var description: String {
@@ -56,6 +58,11 @@ public struct FurtherDirectories: Equatable, Sendable {
                 cannot use \(path), which data_directories names: \(reason). It must belong to the \
                 user of the daemon; under systemd, a path outside /var/lib/martlet also needs \
                 ReadWritePaths=-\(path) in a drop-in (systemctl edit brokerd)
+                """
+            case .firstMissing(let path, let other, let reason):
+                """
+                the broker cannot start without \(path), the first of its data_directories, and \
+                \(other) shows that it has run before: \(reason)
                 """
             }
         }
@@ -126,6 +133,29 @@ public struct FurtherDirectories: Equatable, Sendable {
                 try Self.makeFolder(path, files)
                 places.append(Place(path: path, id: nil))
             }
+        }
+    }
+
+    /// Refuses to begin with an empty first directory while another path holds a data directory,
+    /// unless an operator has said that the disk is new; blocks.
+    ///
+    /// What the broker remembers of its directories is gone with the first one. But that is made
+    /// before all others, so each of them shows that there has been one.
+    ///
+    /// - Parameter paths: All paths in the settings; the first one is not open yet.
+    public static func requireFirst(of paths: [String], _ files: any FileStore) throws(Failure) {
+        func holdsDirectory(_ path: String) -> Bool {
+            // One whose id cannot be read is there, too.
+            do { return try LogDirectory.id(at: path, files) != nil } catch { return true }
+        }
+        guard let first = paths.first, !holdsDirectory(first) else { return }
+        guard let other = paths.dropFirst().first(where: holdsDirectory) else {
+            // Not needed here, but it would keep the folder from becoming a data directory.
+            try? files.remove("\(first)/\(newDiskName)")
+            return
+        }
+        if let reason = takeNewDisk(at: first, files) {
+            throw .firstMissing(path: first, other: other, reason: reason)
         }
     }
 

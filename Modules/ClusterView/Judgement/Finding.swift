@@ -140,7 +140,11 @@ public struct Finding: Encodable, Equatable, Sendable {
     private static func leaderless(_ report: ClusterReport) -> [Finding] {
         report.leaderless.map { shortage in
             let away = report.brokersAway.filter(shortage.brokers.contains)
-            let back = away.isEmpty ? "" : "Bring back broker \(Words.list(away)). "
+            let back =
+                away.isEmpty
+                ? "If a broker lacks a disk or a partition's folder, put it back and restart "
+                    + "the broker. "
+                : "Bring back broker \(Words.list(away)). "
             return Finding(
                 what: "No leader, neither read nor written: \(shortage.name).",
                 advice: "\(back)If most copies are lost for ever: "
@@ -212,7 +216,8 @@ public struct Finding: Encodable, Equatable, Sendable {
         let repair =
             held.contains { $0.inSync.contains { $0 != broker } }
             ? "Other copies repair them by themselves. What no other copy has whole is lost"
-            : "No other copy can repair them: these records are lost"
+            : "No other copy can repair them. If the journal says that a directory is missing, put "
+                + "it back and restart the broker. Otherwise these records are lost"
         return "\(repair), and readers and new copies stop there. The broker's journal names the "
             + "offsets; martlet topic trim deletes all records up to them. Look at the disk, too: "
             + "dmesg; smartctl -a"

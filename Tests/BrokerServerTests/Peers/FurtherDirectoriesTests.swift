@@ -98,6 +98,32 @@ import Testing
         #expect(try look(["/a"], known: [new]).places.map(\.id) == [new.id])
     }
 
+    @Test func `an empty first directory beside a used one needs the file for a new disk`()
+        async throws
+    {
+        func start() throws { try FurtherDirectories.requireFirst(of: ["/x", "/y", "/z"], files) }
+        func expectRefusal() {
+            #expect { try start() } throws: { "\($0)".contains("touch /x/new-disk") }
+        }
+        try start()
+        _ = try await make("/z")
+        expectRefusal()
+        try files.makeDirectory("/x")
+        expectRefusal()
+        #expect(try files.list("/x").isEmpty)
+        _ = try files.open("/x/new-disk", .create)
+        try start()
+        _ = try await make("/x")
+        try start()
+    }
+
+    @Test func `the file for a new disk does no harm in a new broker`() async throws {
+        try files.makeDirectory("/x")
+        _ = try files.open("/x/new-disk", .create)
+        try FurtherDirectories.requireFirst(of: ["/x", "/y"], files)
+        _ = try await make("/x")
+    }
+
     @Test func `the file for a new disk does no harm at a path that is new itself`() async throws {
         try files.makeDirectory("/a")
         _ = try files.open("/a/new-disk", .create)
