@@ -38,16 +38,20 @@ struct FoldedGroup: Sendable {
 
     /// Why a group without its directory is suspect; checkpoints keep these words.
     static let missingDirectory = "the directory is missing"
+    /// What they keep of a group that is still suspect after its directory has come back.
+    static let wasMissing = "its directory was missing at an earlier start"
 
     init(checkpoint state: GroupState) {
         self.state = state
         trusted = state.end.index
         checkpointEnd = state.end
-        guard state.suspicion?.hasSuffix(": \(Self.missingDirectory)") == true else { return }
+        guard let reason = state.suspicion,
+            reason.hasSuffix(Self.missingDirectory) || reason.hasSuffix(Self.wasMissing)
+        else { return }
         // The directory may be back. Nobody can replace an only copy, so it is looked at again: its
         // term, vote and end are known. What its files lack is lost and keeps its place.
         wasAway = state.hasNoOtherVoter
-        self.state.suspicion = wasAway ? nil : "its directory was missing at an earlier start"
+        self.state.suspicion = wasAway ? nil : Self.wasMissing
     }
 
     init(created identity: GroupIdentity) { self.init(checkpoint: GroupState(identity: identity)) }

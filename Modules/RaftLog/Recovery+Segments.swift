@@ -73,6 +73,10 @@ extension Recovery {
         let names = try reading { () throws(DiskError) in try files.list(path) }
         let known = folded.state.segments.last ?? 0
         let firsts = Set(names.compactMap { SegmentPath.first(in: $0) })
+        // Else a directory that somebody has only made anew would go on with all entries lost.
+        guard !firsts.isEmpty || folded.trusted <= folded.state.start.index else {
+            throw .damaged(path: path, reason: "it holds no segment")
+        }
         return firsts.filter { known < $0 && $0 <= folded.trusted }.sorted()
     }
 

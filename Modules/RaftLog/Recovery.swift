@@ -304,7 +304,10 @@ struct Recovery {
             switch error {
             case .damaged(let path, let reason):
                 var state = folded.state
-                state.suspicion = state.suspicion ?? "\(path): \(reason)"
+                // What has come back may be the wrong directory: the next start looks again.
+                let isBack = folded.wasAway && reason != FoldedGroup.missingDirectory
+                let earlier = isBack ? "; \(FoldedGroup.wasMissing)" : ""
+                state.suspicion = state.suspicion ?? "\(path): \(reason)\(earlier)"
                 progress.note("group \(state.identity.group) is damaged: \(path): \(reason)")
                 return GroupStore(
                     suspect: state,

@@ -271,15 +271,17 @@ import Testing
         #expect(try Harness(files).groups[1001]?.isSuspect == true)
     }
 
-    /// Starts twice without the group's directory, and puts it back.
+    /// Starts without the group's directory, then with an empty one, and puts it back.
     private func startWithoutDirectory(_ files: MemoryFiles) throws {
         let directory = "\(Harness.root)/partitions/\(Harness.identity(1001).directoryName)"
         try files.rename(directory, to: "/away")
-        for _ in 1...2 {
+        for start in 1...3 {
+            if start == 3 { try files.makeDirectory(directory) }
             let harness = try Harness(files)
             #expect(harness.groups[1001]?.isSuspect == true)
             try harness.close()
         }
+        try files.removeDirectory(directory)
         try files.rename("/away", to: directory)
         for path in ["/", "\(Harness.root)/partitions"] { try files.syncDirectory(path) }
     }
@@ -324,5 +326,31 @@ import Testing
             #expect(((try? read(again, last - back)?.get()) == nil) == losesPower)
         }
         try again.append(found, term: 5, [nil], commit: last + 1)
+    }
+
+    @Test func `batches that were written ahead of their rows come back with their directory`()
+        throws
+    {
+        let (files, before) = try closed(isAlone: true)
+        var options = Harness.options
+        (options.delaysSegments, options.referencedBytesMin) = (true, 2000)
+        let harness = try Harness(files, options: options)
+        harness.run()
+        harness.runsReader = false
+        let log = try #require(harness.groups[1001])
+        for seed in UInt64(1)...8 {
+            let batch = makeBatch(bytes: seed < 8 ? 4000 : 100, seed: seed)
+            try harness.append(log, term: 4, [batch], commit: log.lastIndex + 1)
+        }
+        let (last, offset) = (log.lastIndex, log.nextOffset)
+        files.restart(after: .nothing)
+        try startWithoutDirectory(files)
+
+        let again = try Harness(files)
+        let found = try #require(again.groups[1001])
+        #expect(found.suspicion == nil && found.lastIndex == last && found.nextOffset == offset)
+        for entry in before { #expect(try read(again, entry.index)?.get() == [entry]) }
+        #expect(try read(again, last - 7)?.get().count == 1)
+        #expect(found.damagedEntries.last?.last == last, "only the write-ahead log had it")
     }
 }

@@ -149,6 +149,8 @@ public struct FurtherDirectories: Equatable, Sendable {
             do { return try LogDirectory.id(at: path, files) != nil } catch { return true }
         }
         guard let first = paths.first, !holdsDirectory(first) else { return }
+        // Partitions without an id are damage, which the opening refuses in its own words.
+        if let names = try? files.list("\(first)/partitions"), !names.isEmpty { return }
         guard let other = paths.dropFirst().first(where: holdsDirectory) else {
             // Not needed here, but it would keep the folder from becoming a data directory.
             try? files.remove("\(first)/\(newDiskName)")

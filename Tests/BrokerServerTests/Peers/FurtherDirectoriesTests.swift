@@ -115,6 +115,10 @@ import Testing
         try start()
         _ = try await make("/x")
         try start()
+        // Nobody is told to empty a directory that has only lost its id.
+        try files.makeDirectory("/x/partitions/one")
+        try files.remove("/x/directory_id")
+        try start()
     }
 
     @Test func `the file for a new disk does no harm in a new broker`() async throws {
