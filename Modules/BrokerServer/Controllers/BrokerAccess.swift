@@ -4,7 +4,7 @@ public import NIOCore
 
 /// The other brokers, as transactions need them.
 ///
-/// - Thread: the broker's event loop; completions come there too.
+/// - Thread: the event loop of its shard; completions come there too.
 public protocol BrokerAccess: AnyObject {
     /// Asks a broker once; nil if there is no answer, or a refusal.
     func ask<Request: InterBrokerRequest>(
@@ -16,7 +16,7 @@ public protocol BrokerAccess: AnyObject {
 
 /// The way to the other brokers: from the event loop into a call, and back.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 public final class BrokerLink: BrokerAccess {
     private let eventLoop: any EventLoop
     private let makeCommunicator: @Sendable () -> any InterBrokerCommunicator

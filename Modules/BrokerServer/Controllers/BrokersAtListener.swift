@@ -6,7 +6,7 @@ import Model
 /// A broker without a listener of this name is left out, as if it were offline: its other addresses
 /// would lead clients around TLS or logins, or to where they cannot get.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 struct BrokersAtListener {
     let metadata: MetadataCache
     let listener: String

@@ -5,7 +5,7 @@ public import NIOCore
 
 /// The controllers, as the broker's handlers need them.
 ///
-/// - Thread: the broker's event loop; completions come there too.
+/// - Thread: the event loop of its shard; completions come there too.
 public protocol ControllerAccess: AnyObject {
     /// What is known of the controllers; cheap, for every look at this broker's state.
     var standing: ClusterHealth.Controllers { get }

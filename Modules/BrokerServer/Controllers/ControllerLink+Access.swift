@@ -9,7 +9,7 @@ public import NIOCore
 /// Each question takes one of the controller's connections, which heartbeats need, too. So those of
 /// clients take turns; the few of the broker itself do not wait behind them.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 public final class LinkAccess: ControllerAccess {
     private let link: ControllerLink
     private let eventLoop: any EventLoop

@@ -5,7 +5,7 @@ import RaftHost
 /// Who leads each partition, as far as this broker knows: from the controllers, and from its own
 /// replicas where they know better.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 struct LeaderDirectory {
     /// This broker.
     let brokerID: BrokerID

@@ -6,9 +6,9 @@ import NIOCore
 
 /// This broker's copy of the cluster's metadata, and who leads which group.
 ///
-/// - Thread: the broker's event loop.
 /// The copy from the broker's own disk may be out of date. Until the controllers have answered, the
 /// broker must not tell clients that something does not exist.
+/// - Thread: the event loop of its shard.
 /// - Invariant: `version` never falls. A push whose predecessor is missing changes nothing but the
 ///   leaders; the broker pulls what lies between.
 final class MetadataCache {

@@ -12,7 +12,7 @@ public import NIOCore
 /// - Shape: `metadata.journal` in the data directory: a snapshot as controllers write it, then
 ///   commands, each a `MetadataFrame`; replaced as a whole by every new snapshot. A file that
 ///   cannot be read counts as missing, and so does everything from its first bad frame on.
-/// - Thread: the broker's event loop; encoding and writing run on the disk executor.
+/// - Thread: the first shard's event loop; encoding and writing run on the disk executor.
 public final class MetadataJournal {
     static let name = "metadata.journal"
     /// How long a write may wait for its sync, and a failed one for the next attempt.

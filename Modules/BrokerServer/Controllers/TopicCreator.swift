@@ -38,7 +38,7 @@ struct TopicCreations {
 
 /// Has the controllers create the topics that clients need.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 final class TopicCreator {
     private let controllers: (any ControllerAccess)?
     private let metadata: MetadataCache

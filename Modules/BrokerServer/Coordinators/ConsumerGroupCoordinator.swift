@@ -8,7 +8,7 @@ import Telemetry
 /// Answers the requests of those consumer groups whose partition of `__consumer_offsets` this
 /// broker leads.
 ///
-/// - Thread: the broker's event loop only.
+/// - Thread: the event loop of its shard only.
 final class ConsumerGroupCoordinator {
     /// What the coordinator must know of the cluster.
     struct Surroundings {

@@ -3,7 +3,7 @@ import RaftHost
 
 /// What the groups of one partition of `__consumer_offsets` may ask of its replica.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 protocol OffsetsLog: AnyObject {
     /// Who leads the partition; only `isConfirmed` leaders coordinate.
     var leadership: Leadership { get }

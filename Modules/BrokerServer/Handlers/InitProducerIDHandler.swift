@@ -72,7 +72,7 @@ enum InitProducerIDHandler {
 
 /// Gives out producer ids from blocks that the controllers have reserved for this broker.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 /// - Invariant: an id is given once. The rest of a block is lost when the process ends, which
 ///   costs nothing: there are 2^63 of them.
 final class ProducerIDs {

@@ -11,7 +11,7 @@ import RecordBatch
 /// partitions are chained in the order in which it names them. Whoever appends a batch knows it by
 /// a ticket, which names the partition's place here.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 /// - Invariant: each partition ends once. A request's places are free again when all of its
 ///   partitions have ended and its answer has been written, or is not wanted any more.
 final class ProduceTable {

@@ -6,7 +6,7 @@ import NIOCore
 /// which only the first one has to be looked at. The queues are chained through one table, from
 /// which a request that was answered is taken at once.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 /// - Invariant: a request expires up to one tick late, which a client cannot tell from a slow
 ///   network.
 struct ProduceTimeouts {

@@ -13,7 +13,7 @@ import RecordBatch
 /// records are far longer than itself, goes to a second thread, where addresses take turns. So 2 KB
 /// that hold 64 MiB delay nobody who sends usual data.
 ///
-/// - Thread: the broker's event loop, on which completions come too.
+/// - Thread: the event loop of its shard, on which completions come too.
 /// - Invariant: the batches of one connection are completed in the order in which they came, since
 ///   producers number them. Connections take turns, so that one with heavy batches delays the
 ///   others by one turn of its own and no more.

@@ -5,7 +5,7 @@ import TLS
 
 /// The client connections that somebody has to come back to, and the lines about closed ones.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of the connections.
 final class ConnectionWatch {
     private let eventLoop: any EventLoop
     /// Those with an incomplete request or unread answers.

@@ -5,7 +5,7 @@ import NIOCore
 
 /// One client's connection: cuts frames, dispatches requests, sends answers in order.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of the connection.
 /// - Invariant: answers leave in the order of their requests, whatever the order in which they
 ///   are ready. While too much of this connection is unanswered or unread, or it holds more than
 ///   its share of the memory of all, nothing more is read or dispatched: what the client sends

@@ -4,7 +4,7 @@ import NIOCore
 
 /// One request on its way through a handler: what was asked, and where the answer goes.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of the connection.
 /// - Invariant: exactly one of `answer`, `answerNothing` and `close` is called, once.
 struct KafkaRequest {
     let api: ApiKey

@@ -46,7 +46,7 @@ final class KafkaRequestEntry: Sendable {
     /// Whether answers may be much longer than their requests: a connection gets one after the
     /// other, while there is memory for them.
     let hasLongAnswers: Bool
-    /// Decodes the body and answers; runs on the broker's event loop.
+    /// Decodes the body and answers; runs on the event loop of the connection.
     let handle: Handle
 
     /// A handler: a function without state.

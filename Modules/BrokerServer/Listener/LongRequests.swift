@@ -11,7 +11,7 @@ import NIOCore
 /// A part begins only while there is memory for its answer. However little there is, one request
 /// after the other goes on, so that all of them end and give back what they hold.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of the connections.
 final class LongRequests {
     /// The default limit for one part: the elements of all arrays of the request together.
     static let itemsMax = 1_000
@@ -154,7 +154,7 @@ final class LongRequests {
 
 /// A request while its parts are answered.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of the connections.
 /// - Invariant: the whole is answered once, when all parts are, or closed with its connection.
 final class LongRequest {
     private let request: KafkaRequest

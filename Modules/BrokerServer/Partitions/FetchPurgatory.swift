@@ -2,7 +2,7 @@ import NIOCore
 
 /// A fetch that waits for more data, for its deadline or for an error.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 final class ParkedFetch {
     /// What it waits for in one partition.
     struct Item {
@@ -56,7 +56,7 @@ final class ParkedFetch {
 
 /// Holds the fetches that wait, and wakes them when their partitions' watermarks move.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 /// - Invariant: a fetch completes once: when enough bytes are committed, when a partition's
 ///   leadership changes, or when its time is over, whichever comes first. Partitions that moved
 ///   are gathered and looked at once a turn of the loop.

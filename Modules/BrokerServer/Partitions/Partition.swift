@@ -21,7 +21,7 @@ enum ProduceOutcome: Equatable {
 
 /// One partition on this broker: what its Raft group's log means.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 /// - Invariant: `highWatermark` is the offset after the last applied entry and never falls.
 ///   Producer sequences are judged against everything that this replica's log holds and that was
 ///   proposed to it, and so give the same verdict on any leader.

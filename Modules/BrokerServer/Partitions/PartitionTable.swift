@@ -3,7 +3,7 @@ import RaftLog
 
 /// The partitions of one topic that this broker hosts.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 final class HostedTopic {
     let name: String
     let id: TopicID
@@ -30,7 +30,7 @@ final class HostedTopic {
 
 /// The partitions that this broker hosts, by group, by topic name and by topic id.
 ///
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 /// - Invariant: all views hold the same partitions. A name belongs to one topic id at a
 ///   time: of two that are hosted under one name, the one that was created later is found by it.
 struct PartitionTable {

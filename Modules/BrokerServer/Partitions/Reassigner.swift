@@ -10,7 +10,7 @@ import RaftLog
 ///
 /// `ReassignmentStep.next` decides what to do; it is asked after each change and ten times a
 /// second. The state here is lost with the leadership, which does no harm.
-/// - Thread: the broker's event loop.
+/// - Thread: the event loop of its shard.
 final class Reassigner {
     private struct Work {
         /// The log's end at the last look of `tick` but a few.
