@@ -7,7 +7,7 @@ enum TransactionHandlers {
     /// AddPartitionsToTxn: a producer is about to write to partitions.
     ///
     /// From version 4 on it is for brokers, which ask about several transactions at once. Martlet's
-    /// have a request of their own; tools may use this one.
+    /// brokers use `VerifyTransactionsRequest` instead; tools may use this one.
     static func addPartitions(
         _ broker: Broker,
         _ request: KafkaRequest,

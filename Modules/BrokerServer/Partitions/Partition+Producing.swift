@@ -7,10 +7,10 @@ import RecordBatch
 
 /// How batches of clients enter the log.
 extension Partition {
-    /// Judges a batch and appends it; the table of produces hears how that ended, perhaps before
-    /// this returns.
+    /// Takes room on the disk for a batch, then judges and appends it.
     ///
-    /// On a disk that is nearly full it may have to wait for room first.
+    /// On a disk that is nearly full it may have to wait for room. The table of produces hears how
+    /// it ended, perhaps before this returns.
     func produce(
         _ batch: CheckedBatch,
         _ acknowledgement: Acknowledgement,

@@ -133,7 +133,7 @@ extension Partition {
         }
     }
 
-    /// The error if a client believes in another leader epoch than this leader's; -1 believes none.
+    /// The error if a client names another leader epoch than this replica's; -1 names no epoch.
     func epochError(_ clientEpoch: Int32) -> KafkaError? {
         guard clientEpoch >= 0 else { return nil }
         if clientEpoch < leaderEpoch { return .fencedLeaderEpoch }

@@ -34,7 +34,7 @@ public final class Partition {
     let id: Int32
     /// Who leads, as this replica sees it.
     public private(set) var leadership = Leadership.unknown
-    /// The offset after the last committed record; consumers see everything below it.
+    /// The offset after the last applied record; consumers see everything below it.
     public private(set) var highWatermark: Offset = 0
     /// The newest target of a reassignment that the group has accepted, by its version.
     private(set) var acceptedTarget: MetadataVersion = 0

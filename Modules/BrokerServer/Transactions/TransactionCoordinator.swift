@@ -138,6 +138,21 @@ final class TransactionCoordinator {
     }
 }
 
+extension Broker {
+    /// Has the coordinator on this broker answer, on whichever shard it is.
+    func coordinate(
+        _ request: TransactionRequest,
+        of id: String,
+        completion: @escaping (TransactionAnswer) -> Void
+    ) {
+        ask(shard(coordinating: id, in: .transactionState)) { broker, answer in
+            broker.transactions.perform(request, of: id, completion: answer)
+        } then: {
+            completion($0)
+        }
+    }
+}
+
 extension BrokerLogLines {
     static func loadedTransactions(of partition: TransactionsPartition, _ logger: Logger) {
         let place = "\(TopicName.transactionState)-\(partition.partition)"

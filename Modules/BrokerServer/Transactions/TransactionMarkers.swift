@@ -114,8 +114,9 @@ final class TransactionMarkers: TransactionMarkerSender {
 
     private func ended(_ delivery: Delivery, _ error: KafkaError) {
         guard delivery.isWanted() else { return }
-        // A newer epoch enters a partition only while the older one has nothing open there. Any
-        // client can write one, and the transactional id would wait for this partition for ever.
+        // `invalidProducerEpoch` counts as done: the partition has a newer epoch, so nothing of
+        // this one is open there. Any client can write a newer epoch; if this were tried again,
+        // the transactional id would wait for ever.
         guard error == .none || error == .invalidProducerEpoch else { return fail(delivery, error) }
         delivery.completion()
     }

@@ -77,17 +77,4 @@ extension Broker {
             : .verify(producer, topic: topic, partition: partition)
         coordinate(request, of: question.transactionalID) { completion($0.error) }
     }
-
-    /// Has the coordinator on this broker answer, on whichever shard it is.
-    func coordinate(
-        _ request: TransactionRequest,
-        of id: String,
-        completion: @escaping (TransactionAnswer) -> Void
-    ) {
-        ask(shard(coordinating: id, in: .transactionState)) { broker, answer in
-            broker.transactions.perform(request, of: id, completion: answer)
-        } then: {
-            completion($0)
-        }
-    }
 }
