@@ -7,7 +7,7 @@ import RaftLog
 struct EpochEnd: Equatable, Sendable {
     /// The latest epoch in the log that is not after the one that was asked for.
     var epoch: Int32
-    /// The offset after its last committed record.
+    /// The offset after its last record.
     var offset: Int64
 
     init(epoch: Int32, offset: Int64) { (self.epoch, self.offset) = (epoch, offset) }
@@ -16,15 +16,15 @@ struct EpochEnd: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - runs: where the terms of the log begin, in order.
-    ///   - watermark: the offset after the last committed record.
-    init(of epoch: Int32, in runs: [TermRun], upTo watermark: Offset) {
+    ///   - end: the offset after the last record that counts.
+    init(of epoch: Int32, in runs: [TermRun], upTo end: Offset) {
         guard let next = runs.firstIndex(where: { $0.term.leaderEpoch > epoch }) else {
-            self.init(epoch: runs.last?.term.leaderEpoch ?? epoch, offset: watermark.rawValue)
+            self.init(epoch: runs.last?.term.leaderEpoch ?? epoch, offset: end.rawValue)
             return
         }
         // Records of an epoch before the first one are forgotten: all others come after them.
         let found = next == 0 ? epoch : runs[next - 1].term.leaderEpoch
-        self.init(epoch: found, offset: min(runs[next].firstOffset, watermark).rawValue)
+        self.init(epoch: found, offset: min(runs[next].firstOffset, end).rawValue)
     }
 }
 
@@ -38,7 +38,7 @@ extension Partition {
     /// Where the records of an epoch end; nil if the epoch has not come yet.
     func end(ofEpoch epoch: Int32) -> EpochEnd? {
         guard let replica, epoch <= leaderEpoch else { return nil }
-        return EpochEnd(of: epoch, in: replica.log.epochs, upTo: highWatermark)
+        return EpochEnd(of: epoch, in: replica.log.epochs, upTo: knownEnd)
     }
 
     /// The leader epoch of the record with an offset, or of those behind the last one.

@@ -22,6 +22,16 @@ enum FetchFind {
 }
 
 extension Partition {
+    /// The highest offset that this replica knows to be a right position of a client.
+    ///
+    /// For a leader that is the end of its log, though it serves only what it has applied. Its
+    /// disk may be slower than that of the follower from which a client has read, and `acks=1`
+    /// tells offsets before their commit. What a follower has not applied may still be replaced.
+    var knownEnd: Offset {
+        guard leadership.isLeader, let replica else { return highWatermark }
+        return max(highWatermark, replica.log.nextOffset)
+    }
+
     /// Looks for committed batches from the wanted offset on, up to `bytesMax`, the first one
     /// always whole.
     ///
@@ -51,7 +61,7 @@ extension Partition {
             }
         }
         guard offset >= logStartOffset else { return .failed(.offsetOutOfRange) }
-        guard offset <= highWatermark else {
+        guard offset <= knownEnd else {
             return isFollower ? .early(.offsetNotAvailable) : .failed(.offsetOutOfRange)
         }
         let end = readsCommitted ? lastStableOffset : highWatermark

@@ -162,7 +162,7 @@ import Testing
             let end = EpochEnd(of: epoch, in: runs, upTo: 35)
             #expect(end == EpochEnd(epoch: found, offset: offset), "of \(epoch)")
         }
-        // Nothing that is not committed.
+        // Nothing beyond the end that is given.
         #expect(EpochEnd(of: 5, in: runs, upTo: 25).offset == 25)
         #expect(EpochEnd(of: 4, in: [], upTo: 3) == EpochEnd(epoch: 4, offset: 3))
     }
