@@ -86,7 +86,12 @@ final class FetchPurgatory {
 
     /// The partition's high watermark or leadership moved; its fetches are looked at this turn.
     func partitionMoved(_ partition: Partition) {
-        guard !partition.waitingFetches.isEmpty, !partition.isInPurgatoryQueue else { return }
+        guard !partition.waitingFetches.isEmpty else {
+            // What has happened is no news to fetches that come later.
+            partition.mustWakeFetches = false
+            return
+        }
+        guard !partition.isInPurgatoryQueue else { return }
         partition.isInPurgatoryQueue = true
         moved.append(partition)
         guard !isWakeScheduled else { return }
