@@ -125,6 +125,41 @@ import Testing
         #expect(advice(inSync: [1, 2])?.hasPrefix("Other copies repair") == true)
     }
 
+    @Test func `new copies that wait for a broker are not said to catch up by themselves`() {
+        var cluster = cluster(partitions: 1, led: 1)
+        cluster.brokers.append(BrokerDescription(id: 2, address: Address(host: "h", port: 2)))
+        cluster.topics[0].partitions[0].replicas = [1, 2, 3]
+        cluster.topics[0].partitions[0].offline = [3]
+        func finding(removing: [Int32]) -> Finding? {
+            let move = ReassignmentDescription(
+                partition: name,
+                replicas: [1, 2, 3],
+                adding: [],
+                removing: removing
+            )
+            return Finding.all(ClusterReport(of: cluster, moves: [move])).last
+        }
+        let waiting = finding(removing: [])
+        #expect(waiting?.what.contains("broker 2 are behind, or wait for broker 3") == true)
+        #expect(waiting?.advice.contains("Bring back broker 3") == true)
+        #expect(finding(removing: [3])?.advice.hasPrefix("They catch up") == true)
+    }
+
+    @Test func `a controller that takes no part may run without its data`() {
+        let silent = ControllerDescription(id: 2, isVoter: true, isActive: false, end: 0)
+        let quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: [silent])
+        let report = ClusterReport(
+            cluster: ClusterDescription(controllerID: 1, brokers: [], topics: []),
+            moves: [],
+            controllers: .success(quorum),
+            copiesMin: [:],
+            leavingBrokers: [],
+            addresses: [:]
+        )
+        let findings = Finding.all(report)
+        #expect(findings.map(\.what) == ["Controller 2 is away, or runs without its data."])
+    }
+
     @Test func `with one broker away and another one full a partition is not served`() {
         var cluster = cluster(partitions: 1, led: 1)
         var full = BrokerDescription(id: 2, address: Address(host: "h", port: 2))

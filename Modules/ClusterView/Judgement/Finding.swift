@@ -111,8 +111,9 @@ public struct Finding: Encodable, Equatable, Sendable {
         }
         return quorum.controllers.filter { $0.isVoter && !$0.isActive }.map { away in
             Finding(
-                what: "Controller \(away.id) is away.",
-                advice: "systemctl start controllerd there. If its disk is lost: "
+                what: "Controller \(away.id) is away, or runs without its data.",
+                advice: "systemctl status controllerd there says which; start it if it does not "
+                    + "run. If its data are lost, and it is waiting to be added: "
                     + "martlet cluster replace-controller \(away.id)"
             )
         }
@@ -226,9 +227,28 @@ public struct Finding: Encodable, Equatable, Sendable {
     /// Copies that are behind although their brokers answer; others are those brokers' matter.
     private static func behind(_ report: ClusterReport) -> [Finding] {
         let away = report.brokersAway
+        let moves = Dictionary(grouping: report.moves, by: \.partition.topic)
         return report.underReplicated.compactMap { shortage in
             let behind = shortage.brokers.filter { !away.contains($0) }
             guard !behind.isEmpty else { return nil }
+            // To clients a new copy that has all records and no vote looks like one that lags.
+            let numbers = Set(shortage.partitions)
+            let moving = (moves[shortage.topic] ?? []).filter {
+                numbers.contains($0.partition.partition)
+            }
+            let awaited = away.filter { broker in
+                moving.contains { $0.replicas.contains(broker) && !$0.removing.contains(broker) }
+            }
+            guard awaited.isEmpty else {
+                return Finding(
+                    what: "Copies on broker \(Words.list(behind)) are behind, or wait for broker "
+                        + "\(Words.list(awaited)): \(shortage.name).",
+                    advice: "The new copies of a partition get their votes together, and do not "
+                        + "count until then. Bring back broker \(Words.list(awaited)), with an "
+                        + "empty disk if its own is lost; or name brokers that run: "
+                        + "martlet cluster reassign \(shortage.topic) --to BROKERS"
+                )
+            }
             return Finding(
                 what: "Copies on broker \(Words.list(behind)) are behind: \(shortage.name).",
                 advice: "They catch up by themselves after a restart. If not, look at the disk and "
