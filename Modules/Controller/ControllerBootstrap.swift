@@ -203,12 +203,21 @@ public struct ControllerBootstrap: Sendable {
                 """
             )
         }
-        return .askFor(
-            """
-            controller \(own.id) has been part of cluster \(cluster) and its data directory is \
-            empty now: if the data is lost, run martlet cluster replace-controller \(name)
-            """
-        )
+        let state =
+            "controller \(own.id) has been part of cluster \(cluster) and its data directory is "
+            + "empty now"
+        let replace = "run martlet cluster replace-controller \(name)"
+        // Only a leader can replace a controller.
+        guard members.contains(where: { $0.leaderID != nil }) else {
+            return .askFor(
+                """
+                \(state), and no controller leads: if most controllers have lost their data for \
+                ever, see martlet cluster recover-controllers --help; otherwise start the others \
+                and, if the data of this one is lost, \(replace)
+                """
+            )
+        }
+        return .askFor("\(state): if the data is lost, \(replace)")
     }
 
     private static func decideAsFounder(

@@ -115,6 +115,18 @@ private let two = ClusterID(UniqueID(high: 2, low: 2))
                 continue
             }
             #expect(text.contains("martlet cluster replace-controller 2@c2:9190"))
+            #expect(!text.contains("recover-controllers"))
+        }
+    }
+
+    @Test func `where no controller leads, the command for a lost majority is named`() {
+        let last = answer(3, cluster: one, epoch: 4, joined: [1, 2, 3])
+        for other in [answer(1), silence(1)] {
+            guard case .askFor(let text) = decide(2, [other, last]) else {
+                Issue.record("a controller without its data took part")
+                continue
+            }
+            #expect(text.contains("martlet cluster recover-controllers --help; otherwise"))
         }
     }
 
