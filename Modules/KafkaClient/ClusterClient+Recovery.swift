@@ -18,6 +18,33 @@ extension ClusterClient {
     public func describeCopies(
         of partition: PartitionName
     ) async throws(KafkaClientError) -> (copies: [CopyDescription], committed: Int64) {
+        let found = try await askCopies(of: partition, patiently: true)
+        let copies = found.currentVoters.map {
+            CopyDescription(
+                broker: $0.replicaId,
+                end: $0.lastFetchTimestamp < 0 ? nil : $0.logEndOffset,
+                refusal: $0.refusal.isEmpty ? nil : $0.refusal
+            )
+        }
+        return (copies, found.highWatermark)
+    }
+
+    /// Whether a broker says that its copy of a partition has no vote.
+    ///
+    /// Asked once. False where nobody can tell: without a controller, and up to release 0.10.1.
+    public func isLearner(broker: Int32, of partition: PartitionName) async -> Bool {
+        guard let found = try? await askCopies(of: partition, patiently: false) else {
+            return false
+        }
+        // A broker may hold a copy and fill its successor.
+        let copies = found.currentVoters.count { $0.replicaId == broker }
+        return copies > 0 && copies == found.observers.count { $0.replicaId == broker }
+    }
+
+    private func askCopies(
+        of partition: PartitionName,
+        patiently: Bool
+    ) async throws(KafkaClientError) -> DescribeQuorumResponse.TopicData.PartitionData {
         typealias Topic = DescribeQuorumRequest.TopicData
         var wanted = Topic.PartitionData()
         wanted.partitionIndex = partition.partition
@@ -28,7 +55,8 @@ extension ClusterClient {
         request.topics = [topic]
         let response: DescribeQuorumResponse = try await askQuorum(
             .describeQuorum,
-            request
+            request,
+            patiently: patiently
         ) { response in
             let part = response.topics.first?.partitions.first
             let code = response.errorCode != 0 ? response.errorCode : part?.errorCode ?? 0
@@ -37,14 +65,7 @@ extension ClusterClient {
         guard let found = response.topics.first?.partitions.first else {
             throw .badAnswer(address: "a broker", reason: "no partition in its description")
         }
-        let copies = found.currentVoters.map {
-            CopyDescription(
-                broker: $0.replicaId,
-                end: $0.lastFetchTimestamp < 0 ? nil : $0.logEndOffset,
-                refusal: $0.refusal.isEmpty ? nil : $0.refusal
-            )
-        }
-        return (copies, found.highWatermark)
+        return found
     }
 
     /// Starts partitions again from the best copy left; gives the error of each that failed.

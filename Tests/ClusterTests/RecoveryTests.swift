@@ -78,10 +78,29 @@ extension ClusterTests {
                 #expect(recovered.output.contains("group 'ahead' is at offset \(1 << 40)"))
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
                 try await Self.requireSetBack(by: recovered.output, cluster)
+                let back = try #require(homes.first { $0 != last })
+                try await Self.requireNoVote(of: back, besides: last, cluster)
                 let living = [last] + (1...5).filter { !homes.contains($0) }
                 print(try await cluster.reassign("orders/0", to: living), terminator: "")
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
                 print(try await load.endAndCheck(), terminator: "")
+            }
+        }
+
+        /// One lost broker comes back empty; its copy gets no vote while the other one is away.
+        private static func requireNoVote(
+            of back: Int,
+            besides last: Int,
+            _ cluster: TestCluster
+        ) async throws {
+            try cluster.broker(back).start()
+            try await cluster.broker(back).waitUntilReady()
+            try await eventually("broker \(last) is needed") {
+                try await cluster.attempt("cluster", "can-stop \(last)").exit == .status(1)
+            }
+            try await eventually("no quorum needs broker \(back)") {
+                let answer = try await cluster.attempt("cluster", "can-stop \(back)")
+                return answer.output.hasPrefix("yes: no partition")
             }
         }
 
@@ -132,6 +151,18 @@ extension ClusterTests {
                     ["replace-broker", "2", "--no-wait", "--bootstrap", cluster.bootstrap]
                 )
                 try #require(released.isSuccess, "\(released.report)")
+                let said = "\(cluster.directory)/replace-broker.out"
+                let waiting = try ChildProcess(
+                    Places.product("martlet-cluster"),
+                    ["replace-broker", "2", "--bootstrap", cluster.bootstrap],
+                    environment: commandEnvironment(),
+                    output: said,
+                    errors: "/dev/null"
+                )
+                defer { waiting.end() }
+                try await eventually("the command names the next step while it waits") {
+                    readFile(said).contains("may be started elsewhere now")
+                }
                 try impostor.start()
                 try await impostor.waitUntilReady()
                 _ = try await cluster.partitionsInSync("orders")

@@ -129,6 +129,8 @@ public struct ClusterOptions: ParsableArguments {
         adjust: (inout ClientOptions) -> Void = { _ in },
         _ body: (ClusterClient) async throws -> T
     ) async throws -> T {
+        // Whoever talks to a cluster may have to wait for it.
+        Terminal.printLineByLine()
         var options = ClientOptions()
         options.clientID = clientID
         options.deadline = .nanoseconds(Int64(timeout * 1e9))

@@ -2,6 +2,16 @@
 @preconcurrency import Glibc
 
 extension Terminal {
+    /// Lets `print` write each line at once to pipes and files too, as it does to a terminal.
+    ///
+    /// Otherwise what a verb says before it waits is seen at its end, or never if it is killed.
+    /// Devices stay as they are: nobody reads along, and `finishPrinting` can say why they fail.
+    static func printLineByLine() {
+        var file = stat()
+        guard fstat(STDOUT_FILENO, &file) == 0, file.st_mode & S_IFMT != S_IFCHR else { return }
+        setvbuf(stdout, nil, _IOLBF, 0)
+    }
+
     /// Writes what `print` still holds back, and fails if any of it could not be stored.
     ///
     /// A reader that has gone is no failure, so only files and devices count.

@@ -31,7 +31,7 @@ struct CanStop: ToolCommand {
             if controller {
                 try judge(try await client.describeControllers())
             } else {
-                try judge(try await client.wholeSurvey())
+                try await judge(try await client.wholeSurvey(), client)
             }
         }
     }
@@ -39,7 +39,7 @@ struct CanStop: ToolCommand {
     /// How many partitions are named; the rest is counted.
     private static let linesMax = 20
 
-    private func judge(_ description: ClusterDescription) throws {
+    private func judge(_ description: ClusterDescription, _ client: ClusterClient) async throws {
         let holds = description.topics.flatMap(\.partitions).contains { $0.replicas.contains(id) }
         guard description.brokers.contains(where: { $0.id == id }) else {
             guard holds else { throw ToolFailure(.usage, "there is no broker \(id)") }
@@ -50,7 +50,14 @@ struct CanStop: ToolCommand {
             print("no: \(Words.count(lost.count, "partition")) of broker \(id) have no leader now")
             return try refuse(because: lost)
         }
-        let risks = description.partitionsAtRisk(withoutBroker: id)
+        var risks = description.partitionsAtRisk(withoutBroker: id)[...]
+        // A copy that is not in sync may have no vote at all. Each question is a request, and the
+        // first copy that has one decides.
+        while let risk = risks.first, risk.missing.contains(id),
+            await client.isLearner(broker: id, of: risk.partition)
+        {
+            risks.removeFirst()
+        }
         guard !risks.isEmpty else {
             let thin = description.thinPartitions(ofBroker: id)
             let kind = thin > 0 ? "partition with three copies or more" : "partition"
@@ -66,7 +73,7 @@ struct CanStop: ToolCommand {
         print(
             "no: \(Words.count(risks.count, "partition")) would lose the quorum with broker \(id)"
         )
-        try refuse(because: risks)
+        try refuse(because: Array(risks))
     }
 
     private func refuse(because risks: [QuorumAtRisk]) throws {

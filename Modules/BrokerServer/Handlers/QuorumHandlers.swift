@@ -191,6 +191,13 @@ extension QuorumHandlers {
             state.refusal = copy.refusal ?? ""
             return state
         }
+        // Learners stand in both lists: `martlet topic recover` looks for all copies in the first.
+        partition.observers = copies.filter { $0.state?.isVoter == false }.map { copy in
+            var state = Topic.PartitionData.ObserverState()
+            state.replicaId = copy.node.owner
+            state.logEndOffset = copy.state?.endOffset.rawValue ?? -1
+            return state
+        }
         var topic = Topic()
         topic.topicName = name
         topic.partitions = [partition]
