@@ -58,10 +58,11 @@ public enum StorageLogLines {
         guard let damage = directory.damage ?? directory.setAside.first.map({ _ in "bad sectors" })
         else { return }
         let files = directory.setAside.joined(separator: ", ")
+        let kept = files.isEmpty ? "" : ", and the file is set aside: \(files)"
         logger.error(
             """
             The write-ahead log was damaged (\(damage)); whatever that concerns has a line of its \
-            own, and the file is set aside: \(files)
+            own\(kept)
             """,
             metadata: ["message-id": "\(MessageID.logFileDamaged)"]
         )

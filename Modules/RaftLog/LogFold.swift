@@ -154,7 +154,15 @@ struct LogFold {
 
     /// Ends the fold: what is impossible is refused or marked.
     mutating func finish(_ end: WALEnd) throws(RaftLogError) {
-        if case .unreadable = end { doubtAll() }
+        switch end {
+        case .tail: break
+        case .unreadable: doubtAll()
+        case .lost:
+            // Unlike above, a folder that no record knows still stops the start.
+            for group in groups.keys { groups[group]?.isUncertain = true }
+            // Even an only controller must not go on: the brokers know what it has lost.
+            groups[.metadata]?.suspect("the end of the write-ahead log is cut off or missing")
+        }
         for group in groups.keys.sorted() {
             groups[group]?.endDoubts()
             guard let state = groups[group]?.state else { continue }
@@ -232,7 +240,7 @@ extension FoldedGroup {
         return index == first && checkpointEnd.index + 1 == index ? checkpointEnd : nil
     }
 
-    private mutating func suspect(_ reason: String) {
+    fileprivate mutating func suspect(_ reason: String) {
         if state.suspicion == nil { state.suspicion = reason }
     }
 }

@@ -224,7 +224,7 @@ public struct LogInspector: Sendable {
             guard let end = scanner.end else { preconditionFailure("the scan has not ended") }
             // A frame that was being written looks damaged. A second scan finds it whole.
             guard scanner.damage != known else {
-                return (fold, scanner.files, end, Recovery.describe(known))
+                return (fold, scanner.files, end, Recovery.describe(known, end: end))
             }
             known = scanner.damage
         }

@@ -83,6 +83,7 @@ extension LogWriter {
         if isLast { retireFile() }
         let closesFile = current == nil && isLastFileOpen
         if closesFile { isLastFileOpen = false }
+        if isWithinFile { isFileUnknown = false }
         let checkpoint = Checkpoint(
             sequence: checkpointSequence,
             replayFrom: WALPosition(

@@ -159,6 +159,9 @@ final class LogWriter: @unchecked Sendable {
     var tombstones: [GroupIdentity] = []
     var checkpointSequence: UInt64
     var isCheckpointing = false
+    /// Whether the next start would not notice that the first file of this process is gone: no
+    /// checkpoint points into it yet.
+    var isFileUnknown = false
     /// The last one that became durable since the start.
     var durableCheckpoint: UInt64 = 0
     /// Groups with files that it has let go, while another one keeps them from being removed.
@@ -219,7 +222,12 @@ final class LogWriter: @unchecked Sendable {
         frame.reset()
         checkpointLast = recovered.checkpointLast
         if let log = recovered.keptLog { goOn(with: log) }
+        // A directory without groups needs none: a folder that no record knows stops the start.
+        isFileUnknown = !recovered.stores.isEmpty && position <= UInt64(WALFormat.blockBytes)
     }
+
+    /// Whether there is a file to write to, with a durable frame in it.
+    var isWithinFile: Bool { current != nil && position > UInt64(WALFormat.blockBytes) }
 
     // MARK: Any thread
 

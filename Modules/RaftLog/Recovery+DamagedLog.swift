@@ -5,7 +5,13 @@ import Raft
 /// What a start does about a damaged write-ahead log.
 extension Recovery {
     /// What an operator should know of damage to the write-ahead log.
-    static func describe(_ damage: [WALPosition]) -> String? {
+    static func describe(_ damage: [WALPosition], end: WALEnd) -> String? {
+        if case .lost(let place) = end {
+            return """
+                its end is cut off or missing from file \(place.file), byte \(place.position) on: \
+                an only copy may have lost its newest entries
+                """
+        }
         guard let first = damage.first else { return nil }
         let more = damage.count == 1 ? "" : ", and \(damage.count - 1) more"
         return "bad frame at file \(first.file), byte \(first.position)\(more)"

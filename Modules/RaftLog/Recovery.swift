@@ -117,7 +117,7 @@ struct Recovery {
             // The next number may stand in a name or in a frame whose file's header was lost.
             nextFile: lastFile + 2,
             nextFrame: place.frame,
-            damage: Self.describe(scanner.damage),
+            damage: Self.describe(scanner.damage, end: end),
             hasTornEnd: scanner.hasTornEnd
         )
         progress.begin()

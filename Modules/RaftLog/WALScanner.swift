@@ -8,10 +8,12 @@ enum WALEnd: Equatable, Sendable {
     case tail(WALPosition)
     /// Where the disk cannot give back whether there was another frame.
     case unreadable(WALPosition)
+    /// Where a file is cut short or missing, as no crash leaves it.
+    case lost(WALPosition)
 
     var place: WALPosition {
         switch self {
-        case .tail(let place), .unreadable(let place): place
+        case .tail(let place), .unreadable(let place), .lost(let place): place
         }
     }
 }
@@ -195,6 +197,11 @@ struct WALScanner {
 
     /// Ends the log at the present place.
     private mutating func finish() throws(RaftLogError) {
+        if try lacksEnd() {
+            end = .lost(place)
+            damage.append(place)
+            return
+        }
         end = .tail(place)
         let count = WALFormat.frameHeaderBytes
         if let next = files.firstIndex(where: { $0.sequence == place.file + 1 }),
@@ -221,6 +228,39 @@ struct WALScanner {
             header.recordCount > 0
         else { return }
         hasTornEnd = true
+    }
+
+    /// Whether a file that may hold the next frame is cut short or missing.
+    private mutating func lacksEnd() throws(RaftLogError) -> Bool {
+        let first = UInt64(WALFormat.blockBytes)
+        // A checkpoint points behind the beginning of a file only if a frame in it is durable.
+        var isLost = place.position > first && !files.contains { $0.sequence == place.file }
+        for (sequence, position) in [(place.file, place.position), (place.file + 1, first)] {
+            guard let file = files.firstIndex(where: { $0.sequence == sequence }),
+                try isCut(file, at: position)
+            else { continue }
+            files[file].isDamaged = true
+            isLost = true
+        }
+        return isLost
+    }
+
+    /// Whether a file ends too early for the next frame, whose place in it is given.
+    ///
+    /// The size alone says nothing: settings change, and a full disk takes the end of a file. But
+    /// a size is durable before the file is used, and a block is left behind every frame.
+    private mutating func isCut(_ file: Int, at position: UInt64) throws(RaftLogError) -> Bool {
+        let left = files[file].bytes - min(position, files[file].bytes)
+        guard left >= UInt64(WALFormat.blockBytes) else { return true }
+        guard let block = try read(file, WALFormat.frameHeaderBytes, at: position),
+            let header = block.withUnsafeBytes({ FrameHeader($0, left: .max) }),
+            header.file == files[file].sequence, header.frame == place.frame,
+            header.recordCount > 0, UInt64(header.bytes) > left
+        else { return false }
+        // A full disk never leaves so little.
+        if left < UInt64(WALFormat.endBytes) { return true }
+        // A full disk may cut off a torn frame, but none that verifies: a start erases those.
+        return try files[file].verified(header, at: position, id) != nil
     }
 
     /// Whether no frame but the seal can stand at the present place, which cannot be read.
@@ -337,8 +377,19 @@ extension WALScanner.File {
         else { return nil }
         let header = first.withUnsafeBytes { FrameHeader($0, left: bytes - position) }
         guard let header, header.file == sequence else { return nil }
+        return try verified(header, at: position, id).map { (header, $0) }
+    }
+
+    /// The bytes of a frame's header and records; nil unless they verify.
+    fileprivate mutating func verified(
+        _ header: FrameHeader,
+        at position: UInt64,
+        _ id: DirectoryID
+    ) throws(RaftLogError) -> [UInt8]? {
         let length = WALFormat.frameHeaderBytes + header.recordBytes
-        guard let head = try read(length, at: position), head.count == length else { return nil }
+        guard position + UInt64(length) <= bytes, let head = try read(length, at: position),
+            head.count == length
+        else { return nil }
         let seed = WALFormat.seed(id, file: sequence, position: position)
         let isRight = head.withUnsafeBytes { all in
             let own = Checksum.crc(UnsafeRawBufferPointer(rebasing: all[..<60]), seed: seed)
@@ -346,7 +397,7 @@ extension WALScanner.File {
             let stored = all.loadUnaligned(fromByteOffset: 60, as: UInt32.self)
             return Checksum.crc(records, seed: own) == UInt32(littleEndian: stored)
         }
-        return isRight ? (header, head) : nil
+        return isRight ? head : nil
     }
 }
 

@@ -187,33 +187,34 @@ import Testing
         #expect(again.chain(at: log.lastIndex) == log.chain(at: log.lastIndex), "\(comment)")
     }
 
-    @Test func `a file that ends anywhere leaves a state that once was`() throws {
-        let sample = try Self.sample()
+    @Test(arguments: [150, 9000])
+    func `the newest file is reported if it ends anywhere too early`(bytes: Int) throws {
+        let sample = try Self.sample(bytes: bytes)
         let last = try #require(sample.frames.last)
-        let path = last.path
         let end = last.position + last.bytes + 4096
-        var places = Set(Self.some(0..<end, each: 61))
-        for frame in sample.frames {
-            places.formUnion((frame.position - 3)...(frame.position + 66))
-            let content = frame.position + frame.content
-            places.formUnion((content - 3)...(content + 2))
+        // From the end of the file's header on.
+        var places = Set(Self.some(44..<end, each: 251) + [end - 1])
+        for frame in sample.frames where frame.path == last.path {
+            places.formUnion([-1, 0, 1, 63, 64, frame.content].map { frame.position + $0 })
         }
         for place in places.sorted() {
             let harness: Harness
             do {
-                harness = try open(sample, path) { $0.removeLast($0.count - place) }
+                harness = try open(sample, last.path) { $0.removeLast($0.count - place) }
             } catch RaftLogError.missingHardState {
                 // The group's directory is there, and its record is gone.
                 #expect(place < sample.frames[2].position, "cut at \(place)")
                 continue
             }
-            #expect(harness.directory.damage == nil, "cut at \(place)")
-            #expect(try sample.isPrefix(harness), "cut at \(place)")
-            let whole = place >= last.position + last.bytes
-            #expect(try sample.isFull(harness) == whole, "cut at \(place)")
-            if place % 7 == 0, harness.groups[1001] != nil { try expectLife(harness, "\(place)") }
+            #expect(harness.directory.damage != nil, "cut at \(place)")
+            #expect(harness.directory.setAside.count == 1, "cut at \(place)")
+            #expect(harness.groups.values.allSatisfy { $0.isSuspect }, "cut at \(place)")
         }
-        print("\(places.count) prefixes of \(end) bytes")
+        // A full disk may leave no more than this.
+        let harness = try open(sample, last.path) { $0.removeLast($0.count - end) }
+        #expect(harness.directory.damage == nil)
+        #expect(try sample.isFull(harness))
+        try expectLife(harness, "cut behind the seal")
     }
 
     @Test func `of several files, an earlier one that ends anywhere is reported`() throws {

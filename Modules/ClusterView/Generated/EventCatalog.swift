@@ -227,6 +227,8 @@ Subject: A file of the write-ahead log was damaged and is set aside
 The daemon goes on. What the damaged places held was found elsewhere, or is named in lines of its
 own; the file is kept, never used again, and may be deleted. Check the disk and the memory of this
 machine: dmesg; smartctl -a; a disk that damages data should be replaced.
+If the end of the log is cut off or missing, a partition without another copy may have lost its
+newest records, and uses their offsets again. No line names these partitions.
 -- 9de73e6b870847b59b9bb171c639fea0
 Subject: An entry of a replica is damaged and is fetched from another one
 Nothing is lost and nothing needs to be done: the replica goes on voting and storing, and asks the
