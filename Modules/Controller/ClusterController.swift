@@ -125,9 +125,9 @@ public actor ClusterController {
     private let makeCommunicator: MakeCommunicator
     var random: any RandomNumberGenerator & Sendable
     var leaderState: LeaderState?
-    private var tasks: [UInt64: Task<Void, Never>] = [:]
+    private(set) var tasks: [UInt64: Task<Void, Never>] = [:]
     private var nextTask: UInt64 = 0
-    private var waiters: [Waiter] = []
+    private(set) var waiters: [Waiter] = []
     /// Requests that wait until another request has placed its topics.
     private var isPlacing = false
     private var placementQueue: [CheckedContinuation<Void, Never>] = []

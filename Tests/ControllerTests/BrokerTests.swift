@@ -22,8 +22,9 @@ import Testing
         let world = await World()
         try await world.register(1)
         world.clock.advance(.seconds(60))
-        await world.controller.tick()
-        try await until("it is offline") { world.log.store.metadata.onlineBrokers.isEmpty }
+        try await world.settle("it is offline", isHeard: false) {
+            world.log.store.metadata.onlineBrokers.isEmpty
+        }
         // The controller looks at the metadata before it hears what has changed in them.
         let controller = world.controller
         world.log.connect { _ in await controller.tick() }

@@ -360,7 +360,7 @@ extension ClusterController {
                 ReportLeadersRequest(session: session(1), leaders: [], members: [report]),
                 of: 1
             )
-            for _ in 0..<100 { await Task.yield() }
+            await world.finishTasks()
         }
         let count = world.log.commands.count
         try await report(info.replicas.prefix(3).map(\.node), version)

@@ -92,7 +92,7 @@ import Testing
             topics: [NewTopic(name: "orders", partitions: 2, replicationFactor: 3)]
         )
         let response = Task { try await controller.createTopics(request) }
-        try await world.settle { world.brokers.hosted(1).count == 2 }
+        try await until { world.brokers.hosted(1).count == 2 }
         let next = await world.successor()
         // The former leader says that it does not know the outcome.
         #expect(try await response.value.topics.map(\.errorCode) == [7])

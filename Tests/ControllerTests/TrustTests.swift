@@ -32,7 +32,7 @@ import Testing
         for _ in 0..<20 {
             world.clock.advance(.milliseconds(50))
             await next.controller.tick()
-            await Task.yield()
+            await next.finishTasks()
         }
         #expect(world.brokers.keys(shownTo: 1).count == count, "it has not called this leader")
         try await next.heartbeat(1, key: first)
@@ -209,7 +209,7 @@ import Testing
             learners: []
         )
         for broker in [BrokerID(4), 3] { try await say(leader, 1, [members], by: broker) }
-        for _ in 0..<100 { await Task.yield() }
+        await world.finishTasks()
         #expect(try world.partition("orders").reassignment != nil)
         try await say(leader, 1, [members], by: 1)
         try await world.settle { world.metadata.reassignmentCount == 0 }

@@ -10,6 +10,9 @@ import Testing
 @testable import Controller
 
 /// One controller with its log, its brokers and its clock.
+///
+/// The clock goes on only while the controller's tasks have ended. So a thread that stalls makes no
+/// broker silent and no request late.
 struct World {
     let log: InstantLog
     let brokers: FakeBrokers
@@ -64,6 +67,7 @@ struct World {
         )
         log.store.setLeadership(leadership)
         await controller.handle(.leadership(leadership))
+        await finishTasks()
     }
 
     func depose(for leader: ControllerID = 2) async {
@@ -74,6 +78,13 @@ struct World {
         )
         log.store.setLeadership(leadership)
         await controller.handle(.leadership(leadership))
+        // Real brokers and a real log would refuse what it sends later.
+        await finishTasks()
+    }
+
+    /// Waits until the controller has done what it has begun: orders, pushes, commits, their lines.
+    func finishTasks() async {
+        try? await until("the controller's tasks end") { await controller.isIdle }
     }
 
     /// Another controller takes over; the first one's soft state is gone.
@@ -192,21 +203,22 @@ struct World {
         }
         try await until("is answered", sourceLocation: sourceLocation) {
             if isDone.isSet { return true }
+            guard await controller.isOnlyWaiting else { return false }
             if leadersReport { try await reportLeaders() }
             clock.advance(step)
             await beat()
             await controller.tick()
             return false
         }
+        await finishTasks()
         return try await task.value
     }
 
     /// A broker falls silent, and the controller has missed it.
     func lose(_ id: Int32) async throws {
         brokers.change(id) { $0.isUp = false }
-        let store = log.store
-        try await whileTicking(step: .milliseconds(50)) {
-            while store.metadata.broker(BrokerID(id))?.isOnline != false { await Task.yield() }
+        try await settle("it is missed", step: .milliseconds(50)) {
+            log.store.metadata.broker(BrokerID(id))?.isOnline == false
         }
     }
 
@@ -239,18 +251,29 @@ struct World {
             clock.advance(step)
             if isHeard { await beat() }
             await controller.tick()
+            await finishTasks()
             return try await condition()
         }
+        await finishTasks()
     }
 }
 
-/// Repeats until the condition holds, letting other tasks run in between.
+extension ClusterController {
+    /// Whether all of its tasks have ended.
+    fileprivate var isIdle: Bool { tasks.isEmpty }
+
+    /// Whether a request waits, and only time or brokers can bring it further.
+    fileprivate var isOnlyWaiting: Bool { isIdle && !waiters.isEmpty }
+}
+
+/// Repeats until the condition holds, letting other tasks run in between; a minute at most.
 func until(
     _ what: Comment = "comes about",
     sourceLocation: SourceLocation = #_sourceLocation,
     _ condition: () async throws -> Bool
 ) async throws {
-    for _ in 0..<400_000 {
+    let end = ContinuousClock.now + .seconds(60)
+    while ContinuousClock.now < end {
         if try await condition() { return }
         await Task.yield()
     }
