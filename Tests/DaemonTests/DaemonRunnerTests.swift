@@ -119,7 +119,8 @@ import Testing
                 "stuck",
                 start: {},
                 stop: {
-                    while true { try? await Task.sleep(for: .seconds(3600)) }
+                    // A sleep would end when the runner cancels it, and a loop of them would spin.
+                    await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
                 }
             )
         ])

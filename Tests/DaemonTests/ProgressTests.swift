@@ -43,6 +43,8 @@ import Testing
         let probe = registry.probing("writer", patience: .seconds(20)) { job in
             jobs.withLock { $0.append(job) }
         }
+        // Its patience counts from this look, and not from the real time of its registration.
+        #expect(registry.look(now: start).stalled == [])
         probe()
         probe()
         #expect(jobs.withLock { $0.count } == 1, "one probe at a time")

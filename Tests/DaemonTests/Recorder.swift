@@ -34,7 +34,8 @@ final class Recorder: ServiceNotifier, Sendable {
 
     /// Without what comes at times of its own.
     var story: [String] {
-        events.filter { !$0.hasPrefix("STATUS=") && $0 != "WATCHDOG=1" }
+        let regular = ["STATUS=", "WATCHDOG=1", "EXTEND_TIMEOUT_USEC="]
+        return events.filter { event in !regular.contains { event.hasPrefix($0) } }
     }
 }
 

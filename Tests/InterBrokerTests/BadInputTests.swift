@@ -142,6 +142,7 @@ import Testing
         }
         try await Peers.with(change: change) { peers in
             let raw = try await RawPeer(to: peers.address)
+            let start = ContinuousClock.now
             await raw.send(type: 1006, length: 1 << 20)
             var sent = 0
             while raw.channel.isActive, sent < 1_000_000 {
@@ -149,7 +150,7 @@ import Testing
                 sent += 1
             }
             #expect(try await raw.closed() == "")
-            #expect(sent > 1 && sent < 1_000_000)
+            #expect(ContinuousClock.now - start >= .milliseconds(500) && sent < 1_000_000)
             #expect(peers.metrics.refusals("half_request") == 1)
         }
     }
@@ -282,13 +283,13 @@ import Testing
             options.requestTimeout = .milliseconds(500)
         }
         try await Peers.with(table, change: change) { peers in
-            let raw = try await RawPeer(to: peers.address, reads: false)
             var requests = ByteBuffer()
             for _ in 0..<60 {
                 requests.writeInteger(InterBrokerRequestType.controllerDiscover.rawValue)
                 requests.writeInteger(Int32(header.utf8.count + 2))
                 requests.writeString("{\(header)}")
             }
+            let raw = try await RawPeer(to: peers.address, reads: false)
             await raw.send(requests)
             try await eventually("it is closed") {
                 handled.load(ordering: .relaxed) > 1 && peers.listener.connectionCount == 0

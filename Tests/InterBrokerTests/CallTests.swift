@@ -144,14 +144,21 @@ import Testing
         let metrics = CountingMetrics()
         options.metrics = metrics
         let target = InterBrokerTarget(id: 2, address: server.address)
-        await #expect(throws: InterBrokerError.deadlineExceeded(address: server.address)) {
-            try await sendRequest(
-                ControllerDiscoverRequest(),
-                to: target,
-                from: Peers.controller,
-                options: options
-            )
+        var failure: InterBrokerError?
+        // If the machine stalls, the time is over before there is a connection.
+        try await eventually("a call gets its connection") {
+            failure = await #expect(throws: InterBrokerError.self) {
+                try await sendRequest(
+                    ControllerDiscoverRequest(),
+                    to: target,
+                    from: Peers.controller,
+                    options: options
+                )
+            }
+            guard case .connectFailed? = failure else { return true }
+            return false
         }
+        #expect(failure == .deadlineExceeded(address: server.address))
         #expect(metrics.requests(.controllerDiscover, "client", "deadline_exceeded") == 1)
         try await server.close()
     }

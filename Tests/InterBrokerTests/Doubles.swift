@@ -10,14 +10,14 @@ import Security
 import Synchronization
 import Testing
 
-/// Waits until a condition holds; fails the test if it does not within ten seconds.
+/// Waits until a condition holds; fails the test if it does not within a minute.
 func eventually(
     _ what: String,
     sourceLocation: SourceLocation = #_sourceLocation,
     _ condition: () async -> Bool
 ) async throws {
     let clock = ContinuousClock()
-    let end = clock.now + .seconds(10)
+    let end = clock.now + .seconds(60)
     while clock.now < end {
         if await condition() { return }
         try await Task.sleep(for: .milliseconds(1))

@@ -1,6 +1,7 @@
 import InterBrokerProtocol
 import Model
 import NIOCore
+import Security
 import Synchronization
 import Testing
 
@@ -69,16 +70,17 @@ import Testing
 
     @Test func `a connection that was closed or refused is never used again`() async throws {
         let callers = Callers()
-        let hasty: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
-            options.idleTimeout = .milliseconds(50)
-        }
-        try await Peers.with(callers.table, change: hasty) { peers in
+        let others = try IPAllowList(texts: ["10.0.0.0/8"])
+        try await Peers.with(callers.table) { peers in
             let connections = KeptConnections()
             let communicator = communicator(peers, connections)
             _ = try await communicator.send(Peers.stop(1001), to: peers.target)
+            try await eventually("it waits") { connections.count == 1 }
+            peers.listener.use(others)
             try await eventually("the listener closes it") {
                 peers.listener.connectionCount == 0 && connections.count == 0
             }
+            peers.listener.use(IPAllowList.everyone)
             _ = try await communicator.send(Peers.stop(1001), to: peers.target)
             #expect(callers.count == 2)
             try await eventually("the second one waits") { connections.count == 1 }

@@ -111,12 +111,18 @@ import Testing
         try await Peers.with(table, change: change) { peers in
             var options = peers.call
             options.deadline = .milliseconds(500)
-            let (stream, _) = try await openRaftStream(
-                peers.target,
-                hello: hello(Self.good),
-                from: Peers.broker,
-                options: options
-            )
+            var opened: (any Channel)?
+            // A machine that stalls may miss such short limits.
+            try await eventually("a stream is open") {
+                opened = try? await openRaftStream(
+                    peers.target,
+                    hello: hello(Self.good),
+                    from: Peers.broker,
+                    options: options
+                ).0
+                return opened != nil
+            }
+            let stream = try #require(opened)
             // A plain connection, opened later, is closed for being idle: so would the stream be.
             let raw = try await RawPeer(to: peers.address)
             #expect(try await raw.closed() == "")

@@ -1,4 +1,5 @@
 import KafkaClient
+import KafkaProtocol
 import Model
 import NIOCore
 import Synchronization
@@ -21,13 +22,22 @@ import Testing
     @Test func `who waits for a broker is told so once`() async throws {
         let told = Mutex<[KafkaClientError]>([])
         var options = ClientOptions()
-        options.deadline = .milliseconds(1_300)
+        options.deadline = .seconds(60)
         options.onDelay = { error in told.withLock { $0.append(error) } }
-        // Nobody listens on port 1.
-        let nobody = try #require(Address("127.0.0.1:1"))
-        let client = ClusterClient(bootstrap: [nobody], options: options)
-        await #expect(throws: KafkaClientError.self) { try await client.describe(topics: nil) }
+        let broker = try await FakeBroker.start()
+        // It answers only some tries after the client has told of its wait.
+        await broker.with { state in
+            var laterTries = 0
+            state.mischief = { api, _ in
+                guard api == .metadata else { return .none }
+                if told.withLock({ !$0.isEmpty }) { laterTries += 1 }
+                return laterTries > 6 ? .none : .drop
+            }
+        }
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        _ = try await client.describe(topics: nil)
         await client.close()
+        await broker.stop()
         #expect(told.withLock { $0 }.map(\.isUnreachable) == [true])
     }
 }

@@ -319,6 +319,12 @@ import Testing
                 partition.endSegment(now: 2_000)
             }
         }
+        // One that ends after the first cleaning has begun is too little for another one.
+        try await eventually("the last segment has ended") {
+            try await broker.reference.run { broker in
+                broker.shard.table.partition("t", 0)?.history.ended.last?.end == 800
+            }
+        }
         try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
         try await eventually {
             // The broker does so once a second.
