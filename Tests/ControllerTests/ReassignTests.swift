@@ -158,6 +158,8 @@ extension ClusterController {
     private func finish(_ world: World) async throws {
         try await world.settle("the move is finished and everything purged") {
             await world.moveGroups()
+            // The metadata show no move before the task that commits it has run, either.
+            guard await world.controller.isAtRest else { return false }
             return world.metadata.reassignmentCount == 0 && world.metadata.tombstones.isEmpty
         }
     }
