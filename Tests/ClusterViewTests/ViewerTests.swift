@@ -160,6 +160,16 @@ import Testing
         #expect(findings.map(\.what) == ["Controller 2 is away, or runs without its data."])
     }
 
+    @Test func `a cluster is not healthy while a leader has not missed a dead broker yet`() {
+        var cluster = cluster(partitions: 1, led: 1)
+        cluster.topics[0].partitions[0].inSync = [1, 2]
+        #expect(ClusterReport(of: cluster).health.underReplicated == 0)
+        cluster.topics[0].partitions[0].offline = [2]
+        let report = ClusterReport(of: cluster)
+        #expect(report.verdict.hasPrefix("degraded: 1 topic, 1 partition, 1 under-replicated"))
+        #expect(report.underReplicated.map(\.brokers) == [[2]])
+    }
+
     @Test func `with one broker away and another one full a partition is not served`() {
         var cluster = cluster(partitions: 1, led: 1)
         var full = BrokerDescription(id: 2, address: Address(host: "h", port: 2))

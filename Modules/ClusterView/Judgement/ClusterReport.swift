@@ -251,10 +251,13 @@ public struct ClusterReport: Sendable {
     }
 
     /// The brokers whose copies are behind or away; those that are only coming are not missed.
+    ///
+    /// A leader calls a dead broker's copy in sync for some seconds more.
     func missing(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
         let adding = self.adding(topic, partition)
         return partition.replicas.filter {
-            !partition.inSync.contains($0) && !adding.contains($0)
+            (!partition.inSync.contains($0) || partition.offline.contains($0))
+                && !adding.contains($0)
         }
     }
 
