@@ -38,6 +38,10 @@ struct CanStop: ToolCommand {
 
     /// How many partitions are named; the rest is counted.
     private static let linesMax = 20
+    /// How long copies are asked whether they have a vote; those that are left count as voters.
+    ///
+    /// Each question takes seconds while the machine of another copy does not answer.
+    private static let askingMax = Duration.seconds(10)
 
     private func judge(_ description: ClusterDescription, _ client: ClusterClient) async throws {
         let holds = description.topics.flatMap(\.partitions).contains { $0.replicas.contains(id) }
@@ -53,7 +57,8 @@ struct CanStop: ToolCommand {
         var risks = description.partitionsAtRisk(withoutBroker: id)[...]
         // A copy that is not in sync may have no vote at all. Each question is a request, and the
         // first copy that has one decides.
-        while let risk = risks.first, risk.missing.contains(id),
+        let end = ContinuousClock.now + Self.askingMax
+        while let risk = risks.first, risk.missing.contains(id), ContinuousClock.now < end,
             await client.isLearner(broker: id, of: risk.partition)
         {
             risks.removeFirst()

@@ -243,10 +243,13 @@ public struct Finding: Encodable, Equatable, Sendable {
                 return Finding(
                     what: "Copies on broker \(Words.list(behind)) are behind, or wait for broker "
                         + "\(Words.list(awaited)): \(shortage.name).",
-                    advice: "The new copies of a partition get their votes together, and do not "
-                        + "count until then. Bring back broker \(Words.list(awaited)), with an "
-                        + "empty disk if its own is lost; or name brokers that run: "
-                        + "martlet cluster reassign \(shortage.topic) --to BROKERS"
+                    advice: """
+                        If they are behind, look at the disk and network of these brokers. The new \
+                        copies of a partition get their votes together, and do not count until \
+                        then. Bring back broker \(Words.list(awaited)), with an empty disk if its \
+                        own is lost; or name brokers that run: martlet cluster reassign \
+                        \(shortage.topic) --to BROKERS
+                        """
                 )
             }
             return Finding(
