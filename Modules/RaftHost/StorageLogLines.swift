@@ -61,8 +61,8 @@ public enum StorageLogLines {
         let kept = files.isEmpty ? "" : ", and the file is set aside: \(files)"
         logger.error(
             """
-            The write-ahead log was damaged (\(damage)); whatever that concerns has a line of its \
-            own\(kept)
+            The write-ahead log was damaged (\(damage)); copies that cannot be used any more have \
+            lines of their own\(kept)
             """,
             metadata: ["message-id": "\(MessageID.logFileDamaged)"]
         )
