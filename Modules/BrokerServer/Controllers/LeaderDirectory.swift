@@ -39,6 +39,18 @@ struct LeaderDirectory {
         return leader(of: info.group)?.node
     }
 
+    /// Whether a partition is not known to have come as far as a leader epoch.
+    ///
+    /// False while most of its copies are away: it may be recovered then, and have lost records.
+    func hasNotReached(_ epoch: Int32, _ partition: PartitionInfo) -> Bool {
+        guard let leader = leader(of: partition.group) ?? metadata.leader(of: partition.group)
+        else {
+            return epoch > partition.origin?.term.leaderEpoch ?? 0
+                && partition.canHaveLeader(isLive: { metadata.isAt($0) })
+        }
+        return epoch > leader.term.leaderEpoch
+    }
+
     /// Whether the leader of every partition of a topic is known.
     func areKnown(of topic: String) -> Bool {
         guard let info = metadata.topic(named: topic), !info.partitions.isEmpty else {

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Metadata
 import Model
 
 /// OffsetFetch: what a group has committed, or since version 8 each of many.
@@ -40,8 +41,27 @@ enum OffsetFetchHandler {
                 )
             } then: { response in
                 var response = response
+                dropEpochsAhead(in: &response, broker)
                 if response.errorCode == 0 { response.topics += refused }
                 settle(place, response)
+            }
+        }
+    }
+
+    /// Leaves out the leader epochs that their partitions have not reached.
+    ///
+    /// A consumer that has read a deleted topic commits that one's epoch for the new topic of the
+    /// same name. A Java consumer that is told this epoch believes no leader of an earlier one, and
+    /// waits without a word. This broker may only be behind, so the offset itself stays.
+    private static func dropEpochsAhead(in answer: inout Answer, _ broker: Broker) {
+        for (place, topic) in answer.topics.enumerated()
+        where topic.partitions.contains(where: { $0.committedLeaderEpoch > 0 }) {
+            guard let info = broker.metadata.topic(named: topic.name) else { continue }
+            for (index, one) in topic.partitions.enumerated() {
+                guard let partition = info.partition(PartitionID(one.partitionIndex)),
+                    broker.leaders.hasNotReached(one.committedLeaderEpoch, partition)
+                else { continue }
+                answer.topics[place].partitions[index].committedLeaderEpoch = -1
             }
         }
     }
