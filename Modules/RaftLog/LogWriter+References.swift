@@ -81,7 +81,8 @@ extension LogWriter {
             return nil
         }
         let count = countOfReferences(write.entries[start...], limit: limit)
-        guard count > 0 else { return [] }
+        // Only batches are referred to: a note that is longer than any frame needs one of its own.
+        guard count > 0 else { return frame.isEmpty ? nil : [] }
         var entries = write.entries[start..<start + count]
         let written = try withSegments { () throws(DiskError) -> WrittenAhead? in
             if former == nil { try flush(store) }

@@ -83,6 +83,33 @@ import Testing
         #expect(try again.readAll(#require(again.groups[1001])).count == 24)
     }
 
+    /// The second size is also more than a file of the write-ahead log has.
+    @Test(arguments: [40_000, 100_000])
+    func `a note that is longer than a frame is written, and so is all behind it`(bytes: Int) throws
+    {
+        let harness = try Harness(options: Self.options)
+        let log = try harness.create(1001)
+        let note = LogCommand.note([UInt8](repeating: 2, count: bytes)).payload
+        let entries = EntryList([Entry(term: 1, index: 2, payload: note)])
+        let writes = [
+            try harness.prepare(log, term: 1, [makeBatch(bytes: 3000)]),
+            try log.prepare(entries: entries, hardState: nil, snapshot: nil),
+            try harness.prepare(log, term: 1, [makeBatch(bytes: 5000, seed: 1)]),
+        ]
+        let done = Box<Result<Void, RaftLogError>>()
+        harness.directory.submit(writes) { done.set($0) }
+        // A writer that gets no further would take one file after the other for ever.
+        for _ in 0..<1000 {
+            for thread in [harness.writer, harness.segments, harness.reader] { thread.runOne() }
+        }
+        try #require(done.value).get()
+        harness.files.restart(after: .everythingUnsynced)
+        let again = try Harness(harness.files, options: Self.options)
+        let found = try again.readAll(#require(again.groups[1001]))
+        #expect(found.map(\.payload.count) == [3000, note.count, 5000])
+        #expect(found.dropFirst().first?.payload.copyBytes() == note.copyBytes())
+    }
+
     @Test func `what is cut off and replaced is not found again`() throws {
         let harness = try Harness(options: Self.options)
         let log = try harness.create(1001)
