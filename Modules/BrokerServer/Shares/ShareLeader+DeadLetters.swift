@@ -13,6 +13,11 @@ struct ShareDeadLetters: Sendable {
 
     /// With so many bytes no further letter is written in the same batch.
     private static let bytesMax = 1 << 20
+    /// The largest record that a letter holds; the rest of its batch is for the history.
+    private static let recordBytesMax = WriteRecordsRequest.batchBytesMax - 4_096
+
+    /// A record as it stands in its batch: once it is read, its headers take far more memory.
+    private typealias Stored = (bytes: ArraySlice<UInt8>, timestampDelta: Int64)
 
     /// Makes the letters; it takes as long as it does to decompress the batches.
     ///
@@ -45,28 +50,36 @@ struct ShareDeadLetters: Sendable {
     /// where it is.
     private mutating func add(
         _ letter: DeadLetter,
-        _ found: [Int64: Record]?,
+        _ found: [Int64: Stored]?,
         _ header: RecordBatchHeader
     ) -> Bool {
         var letter = letter
         var record = Record(key: nil, value: nil)
         if let found {
             // Cleaning may have taken it away.
-            guard let original = letter.offset.flatMap({ found[$0] }) else { return true }
-            record = original
+            guard let stored = letter.offset.flatMap({ found[$0] }) else { return true }
+            record.timestampDelta = stored.timestampDelta
+            if let copy = Self.copy(of: stored) {
+                record = copy
+            } else {
+                letter.reason += "; the record is too large" + DeadLetter.withoutContent
+            }
         } else {
             letter.reason += "; the record cannot be read" + DeadLetter.withoutContent
         }
         letter.timestamp = header.appendTime ?? header.baseTimestamp &+ record.timestampDelta
-        if Self.size(of: record) > WriteRecordsRequest.batchBytesMax - 4_096 {
-            (record.key, record.value, record.headers) = (nil, nil, [])
-            letter.reason += "; the record is too large" + DeadLetter.withoutContent
-        }
         record.headers = letter.headers(after: record.headers)
         bytes += Self.size(of: record)
         guard records.isEmpty || bytes <= Self.bytesMax else { return false }
         records.append(record)
         return true
+    }
+
+    /// Reads a record, unless no letter can hold it.
+    private static func copy(of stored: Stored) -> Record? {
+        guard stored.bytes.count <= recordBytesMax else { return nil }
+        var one = RecordIterator(Array(stored.bytes), count: 1)
+        return one.next().flatMap { size(of: $0) <= recordBytesMax ? $0 : nil }
     }
 
     /// At least the bytes that a record takes in a batch.
@@ -80,21 +93,26 @@ struct ShareDeadLetters: Sendable {
         in batch: ByteBuffer,
         _ header: RecordBatchHeader,
         wanted: [ShareRun]
-    ) -> [Int64: Record]? {
+    ) -> [Int64: Stored]? {
         let plain = batch.withUnsafeReadableBytes { bytes in
             let packed = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
             let limit = max(RecordRules.decompressedBytesLeast, packed.count)
             return try? CompressionCodec.records(packed, of: header, limit: limit)
         }
         guard let plain else { return nil }
-        var (iterator, rest) = (RecordIterator(plain, count: header.recordCount), wanted[...])
-        var found: [Int64: Record] = [:]
-        while !rest.isEmpty, let record = iterator.next() {
-            let offset = header.baseOffset.rawValue &+ Int64(record.offsetDelta)
-            rest = rest.drop { $0.last < offset }
-            if let run = rest.first, run.first <= offset { found[offset] = record }
+        return try? plain.withUnsafeBytes { bytes -> [Int64: Stored] in
+            var walk = RecordWalk(bytes, of: header)
+            var (found, rest, start) = ([Int64: Stored](), wanted[...], 0)
+            while !rest.isEmpty, let step = try walk.next() {
+                let offset = header.baseOffset.rawValue &+ Int64(step.offsetDelta)
+                rest = rest.drop { $0.last < offset }
+                if let run = rest.first, run.first <= offset {
+                    found[offset] = (plain[start..<step.rest.upperBound], step.timestampDelta)
+                }
+                start = step.rest.upperBound
+            }
+            return found
         }
-        return iterator.isDamaged ? nil : found
     }
 }
 

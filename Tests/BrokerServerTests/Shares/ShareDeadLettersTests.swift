@@ -1,0 +1,36 @@
+import AllocationCounter
+import NIOCore
+import RecordBatch
+import Testing
+
+@testable import BrokerServer
+
+/// What becomes of the records that a share group has given up.
+@Suite struct ShareDeadLettersTests {
+    /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
+    @Test func `the headers of a record that no letter can hold are not read`() {
+        let header = Record.Header(key: [1], value: [UInt8](repeating: 2, count: 450))
+        let many = [Record.Header](repeating: header, count: 20_000)
+        var builder = RecordBatchBuilder()
+        builder.append(key: nil, value: [0], timestamp: 10)
+        builder.append(key: nil, value: [1], headers: many, timestamp: 11)
+        builder.append(key: [7], value: [2], headers: [header], timestamp: 12)
+        let batch = ByteBuffer(bytes: builder.build())
+        let given = ShareRun(first: 1, last: 2, deliveries: 1, state: .dead(.rejected))
+        let origin = DeadLetter(reason: "", deliveries: 0, topic: "t", partition: 0, timestamp: -1)
+
+        let before = allocation_count()
+        let letters = ShareDeadLetters(of: [given], in: batch, from: origin)
+        let allocations = Int(allocation_count() - before)
+
+        #expect(allocations < many.count)
+        #expect(letters.last == 2)
+        #expect(letters.records.map(\.value) == [nil, [2]])
+        #expect(letters.records.last?.key == [7])
+        #expect(letters.records.last?.headers.first == header)
+        let histories = letters.records.compactMap { DeadLetter($0.headers) }
+        let tooLarge = "rejected; the record is too large" + DeadLetter.withoutContent
+        #expect(histories.map(\.reason) == [tooLarge, "rejected"])
+        #expect(histories.map(\.timestamp) == [11, 12])
+    }
+}
