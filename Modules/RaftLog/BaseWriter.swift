@@ -13,8 +13,6 @@ final class BaseWriter {
     let index: LogIndex
     /// How many bytes its batches have.
     private(set) var batchBytes: UInt64 = 0
-    /// The offset of the first of them.
-    private var firstBatch: Offset?
     /// The offset of the first of them whose keys were not all known.
     private var firstUnlearnt: Offset?
     private let group: String
@@ -105,7 +103,6 @@ final class BaseWriter {
         )
         run.append(LoggedEntry(row: left, payload: Payload(batch)))
         end = LogPoint(after: left)
-        firstBatch = firstBatch ?? row.baseOffset
         if !isLearnt { firstUnlearnt = firstUnlearnt ?? row.baseOffset }
         batchBytes += UInt64(batch.count)
     }
@@ -171,7 +168,6 @@ final class BaseWriter {
             index,
             view,
             bytes: batchBytes,
-            firstBatch: firstBatch ?? start.nextOffset,
             learntEnd: firstUnlearnt ?? written.nextOffset
         )
     }

@@ -252,10 +252,6 @@ public final class GroupLog {
     }
     /// How many bytes cleaning has left of the records before the log's entries.
     public var cleanedBytes: UInt64 { base?.bytes ?? 0 }
-    /// The offset of the first of these records.
-    ///
-    /// Those before it are gone, or are forgotten and go with the next cleaning.
-    public var cleanedStartOffset: Offset { base?.firstBatch ?? start.nextOffset }
     /// Up to where only the latest record of each key is left.
     ///
     /// Before the log's entries it ends only if there was no memory for the keys that follow.

@@ -18,8 +18,6 @@ final class LogBase: Sendable {
     let view: GroupView
     /// How many bytes its batches have.
     let bytes: UInt64
-    /// The offset of its first batch.
-    let firstBatch: Offset
     /// Up to where the cleaner has known all keys: only the latest record of each is left there.
     let learntEnd: Offset
     /// Why nothing of it can be read, in a sentence; nil if it can be read.
@@ -36,14 +34,12 @@ final class LogBase: Sendable {
         _ index: LogIndex,
         _ view: GroupView,
         bytes: UInt64,
-        firstBatch: Offset,
         learntEnd: Offset,
         damage: String? = nil
     ) {
         self.index = index
         self.view = view
         self.bytes = bytes
-        self.firstBatch = firstBatch
         self.learntEnd = learntEnd
         self.damage = damage
     }
@@ -76,7 +72,6 @@ final class LogBase: Sendable {
             base.index,
             view,
             bytes: base.bytes,
-            firstBatch: base.firstBatch,
             learntEnd: base.learntEnd
         )
     }
@@ -92,7 +87,7 @@ final class LogBase: Sendable {
             spans: [],
             written: place
         )
-        self.init(index, nothing, bytes: 0, firstBatch: 0, learntEnd: 0)
+        self.init(index, nothing, bytes: 0, learntEnd: 0)
     }
 
     /// The place before its first batch.
@@ -146,7 +141,6 @@ final class LogBase: Sendable {
                 start.index,
                 view,
                 bytes: view.spans.reduce(0) { $0 + $1.bytes },
-                firstBatch: try parts.firstBatch(in: view),
                 learntEnd: try parts.learntEnd(in: view)
             )
         } catch {
@@ -164,7 +158,6 @@ final class LogBase: Sendable {
                 start.index,
                 nothing,
                 bytes: 0,
-                firstBatch: start.nextOffset,
                 learntEnd: start.nextOffset,
                 damage: "\(path): \(reason)"
             )
@@ -242,16 +235,6 @@ private struct BaseParts {
     private func logBytes(of first: LogIndex) throws(RaftLogError) -> UInt64 {
         let path = SegmentPath.of(directory, first, "log")
         return try readingGroup { () throws(DiskError) in try files.open(path, .read).size() }
-    }
-
-    /// The offset of the first batch; if its row is damaged, the first one that the base covers.
-    func firstBatch(in view: GroupView) throws(RaftLogError) -> Offset {
-        do throws(RaftLogError) { return try reader(view).row(at: 1).baseOffset } catch {
-            switch error {
-            case .damaged, .entryDamaged: return view.start.nextOffset
-            default: throw error
-            }
-        }
     }
 
     /// Up to where all keys were known; if a row on the way is damaged, none of them count.

@@ -130,26 +130,25 @@ struct LogHistory: Equatable, Sendable {
     /// How many records the open segment has.
     var openCount: Int64 { max(0, open.end - (ended.last?.end ?? start)) }
 
+    /// What cleaning has left between the end of the part before it and an offset.
+    typealias CleanedPart = (end: Offset, bytes: UInt64)
+
     /// The same with as many bytes before an offset as cleaning has left there.
     ///
-    /// Nobody knows how they spread over the segments that there were: each counts for as many as
-    /// it has offsets. That does not change when the segments before it go, though their bytes
-    /// stay on the disk until the next cleaning.
+    /// What is not known counts for nothing, so that retention never deletes too much. That goes
+    /// for the rest of a segment of which only the beginning was cleaned, too.
     ///
     /// - Parameters:
-    ///   - first: the offset of the first record that is left.
     ///   - end: the offset up to which the log was cleaned.
-    ///   - left: the bytes between the two.
-    func cleaned(from first: Offset, before end: Offset, leaving left: UInt64) -> LogHistory {
+    ///   - parts: what is left before it, in order; none if that is not known.
+    func cleaned(before end: Offset, leaving parts: [CleanedPart]) -> LogHistory {
         var segments = ended
-        var next = start
-        for place in segments.indices {
-            let segment = segments[place]
-            guard segment.end <= end else { break }
-            let count = max(0, segment.end.rawValue - max(next, first).rawValue)
-            let share = Double(count) / Double(max(1, end.rawValue - first.rawValue))
-            segments[place].bytes = min(segment.bytes, UInt64(Double(left) * min(share, 1)))
-            next = segment.end
+        var (next, rest) = (start, parts.drop { $0.end <= start })
+        for (place, segment) in ended.enumerated() {
+            guard next < end || segment.end <= end else { break }
+            let own = rest.prefix { $0.end <= segment.end }
+            segments[place].bytes = own.reduce(0) { $0 &+ $1.bytes }
+            (next, rest) = (segment.end, rest.dropFirst(own.count))
         }
         var history = LogHistory(start: start, ended: segments, open: countedOpen)
         history.appendNote(bytes: shareBytes, isOfShares: true)

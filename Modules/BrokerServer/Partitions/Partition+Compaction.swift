@@ -20,6 +20,10 @@ struct CleaningNotes {
     var failures = 0
     /// The latest segments of nothing but notes that have ended since: their offset and bytes.
     var noteSegments: (offset: Offset, bytes: UInt64) = (-1, 0)
+    /// The end and the size of the cleaned records that were measured last, or are being measured.
+    var measured: LogHistory.CleanedPart = (-1, 0)
+    /// How these bytes spread over the segments that there were; empty while that is not known.
+    var parts: [LogHistory.CleanedPart] = []
 }
 
 /// How a replica keeps only the latest record of each key.
@@ -38,14 +42,37 @@ extension Partition {
         return log.cleanedBytes &+ history.bytes &- history.bytes(before: log.entriesStartOffset)
     }
 
-    /// The log's history for retention, with a guess at what cleaning has left of each segment.
-    var storedHistory: LogHistory {
-        guard let log = replica?.log else { return history }
-        return history.cleaned(
-            from: log.cleanedStartOffset,
-            before: log.entriesStartOffset,
-            leaving: log.cleanedBytes
-        )
+    /// The log's history for retention by size, with what cleaning has left of each segment.
+    ///
+    /// Only the disk knows that. It is asked once after each cleaning, if the size makes a
+    /// difference; until it has answered, the cleaned records count for nothing.
+    func measuredHistory() -> LogHistory {
+        guard let replica, replica.log.hasCleanedRecords else { return history }
+        let whole = (end: replica.log.entriesStartOffset, bytes: replica.log.cleanedBytes)
+        if cleaning.measured != whole {
+            (cleaning.measured, cleaning.parts) = ((-1, 0), [])
+            if retention.isReached(by: storedBytes) { measure(whole, of: replica) }
+        }
+        return history.cleaned(before: whole.end, leaving: cleaning.parts)
+    }
+
+    private func measure(_ whole: LogHistory.CleanedPart, of replica: Replica) {
+        guard history.start < whole.end, let loop = observer?.eventLoop else { return }
+        cleaning.measured = whole
+        let ends = history.ended.map(\.end).filter { $0 < whole.end } + [whole.end]
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        replica.directory.measureCleaned(replica.log, before: [history.start] + ends) { result in
+            // Damage is not looked at again and again: readers and the next cleaning report it.
+            let sums = (try? result.get()) ?? []
+            let sizes = zip(sums, sums.dropFirst()).map { $1 - min($0, $1) }
+            loop.execute {
+                let partition = bound.value
+                guard partition.replica != nil, partition.cleaning.measured == whole else { return }
+                partition.cleaning.parts = zip(ends, sizes).map { (end: $0, bytes: $1) }
+                // By the next look a busy log may have been cleaned again.
+                partition.observer?.logIsTooLong(of: partition)
+            }
+        }
     }
 
     /// Learns that the open segment ends; called before the history does.

@@ -68,7 +68,7 @@ extension Partition {
         guard isConfirmedLeader, !isTending else { return false }
         if history.open.bytes > 0, openNoticed == nil { openNoticed = now }
         let noticed = openNoticed ?? now
-        let log = retention.limitsBytes ? storedHistory : history
+        let log = retention.limitsBytes ? measuredHistory() : history
         guard
             let command = retention.command(
                 for: log,
@@ -84,8 +84,9 @@ extension Partition {
             proposedBytes = 0
         }
         isTending = true
+        let counted = cleaning.parts.isEmpty ? history : log
         let expired: UInt64? =
-            if case .trim(let offset) = command { log.bytes(before: offset) } else { nil }
+            if case .trim(let offset) = command { counted.bytes(before: offset) } else { nil }
         propose(command) { [weak self] outcome in
             guard let self else { return }
             isTending = false

@@ -86,6 +86,9 @@ struct Retention: Equatable, Sendable {
     /// Whether the bytes that there are make a difference.
     var limitsBytes: Bool { bytes != nil }
 
+    /// Whether a log of so many bytes is as large as what is kept.
+    func isReached(by size: UInt64) -> Bool { bytes.map { size >= $0 } ?? false }
+
     /// Whether enough bytes are kept even without the oldest segment.
     ///
     /// - Parameter stable: as in `command`.

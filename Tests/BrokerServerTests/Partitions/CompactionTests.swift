@@ -102,24 +102,26 @@ import Testing
 
     @Test func `retention counts the bytes that are left`() {
         let history = RetentionTests.history(segments: 5, bytes: 100)
-        #expect(history.cleaned(from: 0, before: 0, leaving: 0) == history)
-        #expect(history.cleaned(from: 0, before: 300, leaving: 300) == history)
-        let cleaned = history.cleaned(from: 0, before: 300, leaving: 30)
-        #expect(cleaned.ended.map(\.bytes) == [10, 10, 10, 100, 100] && cleaned.bytes == 230)
+        #expect(history.cleaned(before: 0, leaving: []) == history)
+        let cleaned = history.cleaned(before: 300, leaving: [(100, 10), (200, 20), (300, 0)])
+        #expect(cleaned.ended.map(\.bytes) == [10, 20, 0, 100, 100] && cleaned.bytes == 230)
         #expect(cleaned.ended.map(\.end) == history.ended.map(\.end))
         let kept = [ConfigEntry("retention.bytes", "215")]
         #expect(RetentionTests.command(kept, history, hours: 5) == .trim(200))
         #expect(RetentionTests.command(kept, cleaned, hours: 5) == .trim(100))
-        // Nothing is left of the first 150 offsets.
-        let sparse = history.cleaned(from: 150, before: 300, leaving: 30)
-        #expect(sparse.ended.map(\.bytes) == [0, 10, 20, 100, 100])
+        // What is not known counts for nothing.
+        #expect(history.cleaned(before: 200, leaving: []).bytes == 300)
+        // Two segments were joined since they were measured, and the next is cleaned in part.
+        let parts = history.cleaned(before: 150, leaving: [(50, 1), (100, 2), (150, 4)])
+        #expect(parts.ended.map(\.bytes) == [3, 4, 100, 100, 100])
     }
 
     @Test func `what retention has forgotten counts no more, though it is still on the disk`() {
         var history = RetentionTests.history(segments: 100, bytes: 100)
         let kept = [ConfigEntry("retention.bytes", "2900")]
+        let parts: [LogHistory.CleanedPart] = history.ended.map { ($0.end, 30) }
         func command() -> LogCommand? {
-            let cleaned = history.cleaned(from: 0, before: 10_000, leaving: 3_000)
+            let cleaned = history.cleaned(before: 10_000, leaving: parts)
             return RetentionTests.command(kept, cleaned, hours: 100)
         }
         #expect(command() == .trim(300))
@@ -218,6 +220,28 @@ import Testing
         return broker
     }
 
+    private static func endSegment(_ broker: TestBroker, now: Int64 = 2_000) async throws {
+        try await broker.reference.run { broker in
+            guard let partition = broker.shard.table.partition("t", 0) else { return }
+            partition.endSegment(now: now)
+        }
+    }
+
+    /// Makes the topic a compacted one, and waits until so many records are left.
+    private static func compact(
+        _ broker: TestBroker,
+        _ configs: [ConfigEntry] = [],
+        until count: Int,
+        _ client: TestClient
+    ) async throws {
+        try await configure(broker, [ConfigEntry("cleanup.policy", "compact")] + configs)
+        try await eventually {
+            // The broker does so once a second.
+            try await broker.reference.run { $0.shard.upkeep.cleanLogs() }
+            return try await read(client).count == count
+        }
+    }
+
     @Test func `of each key the latest record stays, also after a restart`() async throws {
         let broker = try await Self.broker()
         try await broker.createTopic("t")
@@ -264,16 +288,9 @@ import Testing
             let records = (0..<count).map { _ in (key: "k", value: value as String?) }
             let other = [(key: "first \(count)", value: "" as String?)]
             _ = try await ServingTests.produce(client, "t", Self.batch(other + records))
-            try await broker.reference.run { broker in
-                guard let partition = broker.shard.table.partition("t", 0) else { return }
-                partition.endSegment(now: 2_000)
-            }
+            try await Self.endSegment(broker)
         }
-        try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
-        try await eventually {
-            try await broker.reference.run { $0.shard.upkeep.cleanLogs() }
-            return try await Self.read(client).count == 3
-        }
+        try await Self.compact(broker, until: 3, client)
         // It stays cleaned if the topic is compacted no more.
         try await Self.configure(broker, [ConfigEntry("cleanup.policy", "delete")])
         _ = try await ServingTests.produce(client, "t", Self.batch([("k", "later")]))
@@ -298,6 +315,46 @@ import Testing
         try await broker.stop()
     }
 
+    /// Three large records are followed by many of one key, which once had few bytes or many.
+    @Test(arguments: [1, 200])
+    func `retention by size keeps as much of a cleaned log as it should`(length: Int) async throws {
+        let broker = try await Self.broker()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        let segments = [("a", 1, 5_000), ("b", 1, 5_000), ("c", 1, 5_000), ("d", 100, length)]
+        for (key, count, length) in segments {
+            let record = (key: key, value: String(repeating: "x", count: length) as String?)
+            let batch = Self.batch(Array(repeating: record, count: count))
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+            try await Self.endSegment(broker)
+        }
+        let eager = [ConfigEntry("min.cleanable.dirty.ratio", "0")]
+        try await Self.compact(broker, eager, until: 4, client)
+        // Readers may see the cleaned records before the partition knows of them.
+        try await eventually {
+            try await broker.reference.run { broker in
+                broker.shard.table.partition("t", 0)?.replica?.log.entriesStartOffset == 103
+            }
+        }
+        try await Self.configure(
+            broker,
+            [
+                ConfigEntry("cleanup.policy", "compact,delete"),
+                ConfigEntry("retention.bytes", "8000"),
+            ]
+        )
+        func start() async throws -> Offset {
+            try await broker.reference.run { broker in
+                broker.shard.upkeep.tendLogs()
+                return broker.shard.table.partition("t", 0)?.logStartOffset ?? 0
+            }
+        }
+        try await eventually { try await start() > 0 }
+        #expect(try await start() == 1)
+        await client.close()
+        try await broker.stop()
+    }
+
     /// Many old segments are cleaned to the end like a single one, though nothing is written.
     @Test(arguments: [1, 20])
     func `an idle topic with ten times more keys than there is memory for is cleaned to the end`(
@@ -314,10 +371,7 @@ import Testing
             let produced = try await ServingTests.produce(client, "t", Self.batch(records))
             #expect(produced.errorCode == 0)
             guard (number + 1) % (80 / segments) == 0 else { continue }
-            try await broker.reference.run { broker in
-                guard let partition = broker.shard.table.partition("t", 0) else { return }
-                partition.endSegment(now: 2_000)
-            }
+            try await Self.endSegment(broker)
         }
         // One that ends after the first cleaning has begun is too little for another one.
         try await eventually("the last segment has ended") {
@@ -325,12 +379,7 @@ import Testing
                 broker.shard.table.partition("t", 0)?.history.ended.last?.end == 800
             }
         }
-        try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
-        try await eventually {
-            // The broker does so once a second.
-            try await broker.reference.run { $0.shard.upkeep.cleanLogs() }
-            return try await Self.read(client).count == 400
-        }
+        try await Self.compact(broker, until: 400, client)
         let values = try await Self.read(client).table.values.compactMap { Int($0) }
         #expect(values.sorted() == Array(400..<800))
         let isDue = try await broker.reference.run { broker in
@@ -357,10 +406,7 @@ import Testing
         try await Self.configure(broker, [ConfigEntry("cleanup.policy", "compact")])
         let produced = try await ServingTests.produce(client, "t", Self.batch([("a", "1")]))
         #expect(produced.errorCode == 0)
-        try await broker.reference.run { broker in
-            guard let partition = broker.shard.table.partition("t", 0) else { return }
-            partition.endSegment(now: 1)
-        }
+        try await Self.endSegment(broker, now: 1)
         try await eventually {
             try await broker.reference.run { dueSince($0, isHeld: false, now: 10) } == 10
         }
