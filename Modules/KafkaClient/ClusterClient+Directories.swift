@@ -22,7 +22,11 @@ extension ClusterClient {
     /// Asks all brokers what lies in their data directories; those that do not answer are left out.
     ///
     /// - Parameter partitions: the copies that are wanted; nil for all.
-    public func directories(of partitions: [PartitionName]? = nil) async -> [DirectoryDescription] {
+    /// - Parameter brokers: the only ones that are asked; nil for all.
+    public func directories(
+        of partitions: [PartitionName]? = nil,
+        on brokers: [BrokerDescription]? = nil
+    ) async -> [DirectoryDescription] {
         var request = DescribeLogDirsRequest()
         request.topics = partitions.map { partitions in
             Dictionary(grouping: partitions, by: \.topic).sorted { $0.key < $1.key }.map {
@@ -33,7 +37,9 @@ extension ClusterClient {
             }
         }
         var found: [DirectoryDescription] = []
-        for broker in (try? await describe(topics: []))?.brokers ?? [] {
+        var asked = brokers
+        if asked == nil { asked = try? await describe(topics: []).brokers }
+        for broker in asked ?? [] {
             let answer: DescribeLogDirsResponse? = try? await askQuorum(
                 .describeLogDirs,
                 request,

@@ -275,8 +275,13 @@ extension ClusterDescription {
     ///
     /// Its leader needs room, and so does a majority of its copies; those that are away have none.
     /// - Parameter coming: the brokers whose copies are still being filled, and have no vote.
-    public func lacksRoom(for partition: PartitionDescription, coming: [Int32] = []) -> Bool {
-        let full = brokers.filter { $0.condition?.isFull == true }.map(\.id)
+    /// - Parameter onFullDisk: the brokers with room on other disks, but not on that of their copy.
+    public func lacksRoom(
+        for partition: PartitionDescription,
+        coming: [Int32] = [],
+        onFullDisk: [Int32] = []
+    ) -> Bool {
+        let full = brokers.filter { $0.condition?.isFull == true }.map(\.id) + onFullDisk
         guard partition.replicas.contains(where: full.contains) else { return false }
         let voters = partition.replicas.filter { !coming.contains($0) }
         // Without a leader, those that are away are a trouble of their own.

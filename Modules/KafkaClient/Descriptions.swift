@@ -47,6 +47,9 @@ public struct BrokerCondition: Equatable, Sendable {
 
     /// Whether it refuses clients' records for all partitions that it leads.
     public var isFull: Bool { diskState >= 2 && crowdedDirectories.isEmpty }
+
+    /// The data directories whose disks are full, if others have room.
+    public var fullDirectories: [String] { diskState >= 2 ? crowdedDirectories : [] }
 }
 
 /// Something that is wrong, in the words of the daemon that has found it.

@@ -187,6 +187,24 @@ import Testing
         #expect(!cluster.lacksRoom(for: cluster.topics[0].partitions[0], coming: [3]))
     }
 
+    @Test func `a full disk among several stops only the partitions that lie on it`() {
+        var cluster = cluster(partitions: 2, led: 2)
+        cluster.brokers[0].condition = BrokerCondition(diskState: 2)
+        cluster.brokers[0].condition?.crowdedDirectories = ["/full"]
+        cluster.brokers.append(BrokerDescription(id: 2, address: Address(host: "h", port: 2)))
+        let directories = [("/roomy", 0), ("/full", 1)].map { (path: String, number: Int32) in
+            let copies: [PartitionName: Int64] = [PartitionName("t", number): 9]
+            return DirectoryDescription(broker: 1, path: path, isMissing: false, copies: copies)
+        }
+        var report = ClusterReport(of: cluster)
+        report.noteFullDisks(among: [directories[0]])
+        #expect(report.health.isServing)
+        report.noteFullDisks(among: directories)
+        #expect(!report.health.isServing && report.health.withoutRoom == 1)
+        let finding = Finding.all(report).first { $0.what.contains("not written: t: partition 1") }
+        #expect(finding?.advice == "Make room on the disk of broker 1.")
+    }
+
     @Test func `the survey of a large cluster is kept for long only while nothing changes`() {
         var life = SurveyLife()
         let start = ContinuousClock.now

@@ -53,7 +53,8 @@ struct AlertRule {
             expression: "count(last_over_time(\(MetricName.controllerLeader.text)[1d])) "
                 + "unless sum(\(MetricName.controllerLeader.text)) > 0",
             summary: "No controller leads: topics and brokers cannot change",
-            advice: "Start a majority of the controllers; journalctl -u controllerd says more."
+            advice: "Start a majority of the controllers, with room on their disks; "
+                + "journalctl -u controllerd says more."
         ),
         AlertRule(
             name: "NoBrokerOnline",

@@ -109,6 +109,7 @@ final class HealthMonitor {
         condition = ShardCondition(
             health: health,
             leaders: shard.manager.leaderCount,
+            refusing: shard.table.all.count(where: lacksRoomElsewhere),
             heard: heard
         )
         join()
@@ -142,6 +143,15 @@ final class HealthMonitor {
         )
     }
 
+    /// Whether a leader refuses clients' records because the disks of other brokers are full.
+    ///
+    /// That is said, but does not make this broker unhealthy: it may be the last one with room.
+    private func lacksRoomElsewhere(_ partition: Partition) -> Bool {
+        guard partition.isConfirmedLeader, let replica = partition.replica else { return false }
+        return !replica.takesClientRecords && replica.hasRoom(on: replica.nodeID)
+            && partition.holdsClientRecords
+    }
+
     /// Which brokers lead partitions with a replica here, though the controllers do not hear them.
     private func leadingBrokers() -> Set<BrokerID> {
         var heard: Set<BrokerID> = []
@@ -166,6 +176,12 @@ final class HealthMonitor {
             ? "serving: \(partitions)" : "serving only \(served) of \(partitions)"
         let leaders = others.values.reduce(shard.manager.leaderCount) { $0 + $1.leaders }
         let line = "\(serving), leader of \(leaders), \(health.shortages)"
-        return ([line] + health.remarks).joined(separator: "; ")
+        var remarks = health.remarks
+        let refusing = others.values.reduce(condition.refusing) { $0 + $1.refusing }
+        if refusing > 0 {
+            let which = refusing == 1 ? "1 partition" : "\(refusing) partitions"
+            remarks.append("too few copies have room: the records of \(which) are refused")
+        }
+        return ([line] + remarks).joined(separator: "; ")
     }
 }

@@ -42,6 +42,9 @@ public struct ClusterReport: Sendable {
     /// The brokers that get a copy of each partition that moves.
     private let coming: [PartitionName: [Int32]]
 
+    /// The brokers whose copy of each partition lies on a full disk, though they have others.
+    private var onFullDisk: [PartitionName: [Int32]] = [:]
+
     init(
         cluster: ClusterDescription,
         moves: [ReassignmentDescription],
@@ -91,7 +94,20 @@ public struct ClusterReport: Sendable {
             addresses: await client.brokerAddresses()
         )
         report.deadLetterTopics = deadLetterTopics
+        let partlyFull = cluster.brokers.filter { $0.condition?.fullDirectories.isEmpty == false }
+        report.noteFullDisks(among: await client.directories(on: partlyFull))
         return report
+    }
+
+    /// Learns which copies lie on the full disks of brokers that have room on others.
+    mutating func noteFullDisks(among directories: [DirectoryDescription]) {
+        for directory in directories {
+            let condition = cluster.brokers.first { $0.id == directory.broker }?.condition
+            guard condition?.fullDirectories.contains(directory.path) == true else { continue }
+            for name in directory.copies.keys {
+                onFullDisk[name, default: []].append(directory.broker)
+            }
+        }
     }
 
     /// Who the controllers are, from the first broker that reaches them.
@@ -212,12 +228,21 @@ public struct ClusterReport: Sendable {
             guard partition.leader >= 0, !own.contains(topic), lacksRoom(topic, partition) else {
                 return []
             }
-            return partition.replicas.filter { !roomy.contains($0) }
+            let full = fullDisks(topic, partition)
+            return partition.replicas.filter { !roomy.contains($0) || full.contains($0) }
         }
     }
 
     private func lacksRoom(_ topic: String, _ partition: PartitionDescription) -> Bool {
-        cluster.lacksRoom(for: partition, coming: adding(topic, partition))
+        cluster.lacksRoom(
+            for: partition,
+            coming: adding(topic, partition),
+            onFullDisk: fullDisks(topic, partition)
+        )
+    }
+
+    private func fullDisks(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
+        onFullDisk.isEmpty ? [] : onFullDisk[PartitionName(topic, partition.id)] ?? []
     }
 
     /// The brokers that get a copy of a partition.

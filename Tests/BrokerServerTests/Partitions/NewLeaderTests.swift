@@ -82,6 +82,23 @@ private final class CalmCluster: SimulatedCluster {
         #expect(!partition.tend(now: now + 365 * Self.day))
     }
 
+    @Test func `a leader says that it refuses records when the disks of the others are full`()
+        throws
+    {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin([:])
+        let broker = try #require(cluster.leading?.host.broker)
+        for isFull in [true, false] {
+            for peer in 1...3 as ClosedRange<Int32> {
+                broker.manager.peerDisk(peer, isFull: isFull)
+            }
+            broker.lookAtPartitions()
+            #expect(broker.statusLine.hasSuffix("records of 1 partition are refused") == isFull)
+            #expect(broker.health.isServing)
+        }
+    }
+
     @Test func `no dead letter is dropped while the topic's settings are not known`() throws {
         let cluster = try CalmCluster(seed: 1)
         defer { cluster.end() }
