@@ -179,10 +179,14 @@ enum LogLines {
     }
 
     static func damaged(_ replica: Replica, _ reason: String, _ logger: Logger) {
+        let outlook =
+            replica.log.isSoleVoter
+            ? "there is no other copy to replace it: martlet cluster doctor says what to do"
+            : "waits to be replaced"
         logger.error(
             """
             Raft group \(replica.id) has damaged data here (\(reason)); this replica neither votes \
-            nor acknowledges, and waits to be replaced
+            nor acknowledges, and \(outlook)
             """,
             metadata: metadata(replica, .replicaSuspect)
         )

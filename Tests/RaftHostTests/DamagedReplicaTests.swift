@@ -1,4 +1,5 @@
 import Disk
+import LogCapture
 import Model
 import NIOCore
 import Raft
@@ -217,6 +218,8 @@ import Testing
             try damage(host, ".log", at: 2200, count: 10)
             try cluster.start(host)
             #expect(cluster.replica(host)?.isSuspect == !isTolerant)
+            let isSaid = host.log.texts.contains { $0.contains("no other copy to replace it") }
+            #expect(isSaid == !isTolerant)
             guard isTolerant else { continue }
             #expect(cluster.run { cluster.leaders().count == 1 })
             try produce(5, cluster, host)
