@@ -9,6 +9,8 @@ final class PeerAuthority: Sendable {
     private static let week = Validity(now: now, days: 7)
     /// It has ended yesterday.
     static let over = Validity(notBefore: now - 900_000, notAfter: now - 86_400)
+    /// It begins tomorrow.
+    static let early = Validity(notBefore: now + 86_400, notAfter: now + 172_800)
 
     private let authority: CertificateAuthority
     private let folder = FileManager.default.temporaryDirectory

@@ -18,22 +18,19 @@ import Testing
 
     init() throws { authority = try PeerAuthority() }
 
-    /// Sends an order; returns the answer, or the error in words.
-    private func call(_ peers: Peers, _ tls: PeerTLS?, target id: Int32 = 2) async -> String {
+    /// Sends an order; returns the answer.
+    private func send(_ peers: Peers, _ tls: PeerTLS?) async throws(InterBrokerError) -> String {
         var options = peers.call
         options.tls = tls
-        do {
-            let target = InterBrokerTarget(id: id, address: peers.address.description)
-            let caller = Peers.controller
-            return try await sendRequest(
-                Peers.start(1001),
-                to: target,
-                from: caller,
-                options: options
-            ).message
-        } catch {
-            return error.description
-        }
+        let target = InterBrokerTarget(id: 2, address: peers.address.description)
+        let order = Peers.start(1001)
+        return try await sendRequest(order, to: target, from: Peers.controller, options: options)
+            .message
+    }
+
+    /// Sends an order; returns the answer, or the error in words.
+    private func call(_ peers: Peers, _ tls: PeerTLS?) async -> String {
+        do { return try await send(peers, tls) } catch { return error.description }
     }
 
     /// Runs `body` with a listener that speaks TLS.
@@ -121,6 +118,28 @@ import Testing
         #expect(peer.complaint(of: caller.identity.certificate) == nil)
         let broker = try authority.tls(Self.broker).identity.certificate
         #expect(peer.complaint(of: broker)?.hasSuffix("not a controller") == true)
+    }
+
+    /// The fault is known by its words, which TLS and `PeerNames` choose.
+    @Test func `a caller knows when the certificate of the other side is at fault`() async throws {
+        let revoked = try authority.tls(Self.broker)
+        let caller = try authority.tls(Self.controller, revoked: [revoked])
+        let cases: [(server: PeerTLS?, isAtFault: Bool)] = [
+            (revoked, true), (try authority.tls(Self.broker, validity: PeerAuthority.over), true),
+            (try authority.tls(Self.broker, validity: PeerAuthority.early), true),
+            (try PeerAuthority().tls(Self.broker), true),
+            (try authority.tls("martlet://broker/3"), true),
+            // It speaks no TLS, or it refuses the caller's certificate.
+            (nil, false), (try authority.tls(Self.broker, revoked: [caller]), false),
+        ]
+        for (server, isAtFault) in cases {
+            try await with(server) { peers in
+                let error = await #expect(throws: InterBrokerError.self) {
+                    try await send(peers, caller)
+                }
+                #expect((error?.certificateFault != nil) == isAtFault, "\(error as Any)")
+            }
+        }
     }
 
     @Test func `a certificate counts more than the address from which a daemon calls`() async throws
