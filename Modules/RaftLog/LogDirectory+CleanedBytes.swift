@@ -4,8 +4,8 @@ extension LogDirectory {
     /// Finds out how many bytes cleaning has left before each of some offsets.
     ///
     /// - Thread: the log's event loop.
-    /// - Parameter completion: called on the reader's thread. It fails if the log has been cleaned
-    ///   again meanwhile, or if damage hides the place of an offset.
+    /// - Parameter completion: called on the housekeeper's thread. It fails if the log has been
+    ///   cleaned again meanwhile, or if damage hides the place of an offset.
     public func measureCleaned(
         _ log: GroupLog,
         before offsets: [Offset],
@@ -18,7 +18,13 @@ extension LogDirectory {
                 try offsets.map { offset throws(RaftLogError) in try reader.bytes(before: offset) }
             }
         }
-        read(log.identity.group, until: { _ in true }, body, completion: completion)
+        read(
+            log.identity.group,
+            on: writer.background,
+            until: { _ in true },
+            body,
+            completion: completion
+        )
     }
 }
 

@@ -62,12 +62,17 @@ extension Partition {
         let ends = history.ended.map(\.end).filter { $0 < whole.end } + [whole.end]
         let bound = NIOLoopBound(self, eventLoop: loop)
         replica.directory.measureCleaned(replica.log, before: [history.start] + ends) { result in
-            // Damage is not looked at again and again: readers and the next cleaning report it.
             let sums = (try? result.get()) ?? []
             let sizes = zip(sums, sums.dropFirst()).map { $1 - min($0, $1) }
             loop.execute {
                 let partition = bound.value
                 guard partition.replica != nil, partition.cleaning.measured == whole else { return }
+                if case .failure(let error) = result {
+                    // Readers and the next cleaning report damage; else the next look tries again.
+                    if case .baseDamaged = error { return }
+                    partition.cleaning.measured = (-1, 0)
+                    return
+                }
                 partition.cleaning.parts = zip(ends, sizes).map { (end: $0, bytes: $1) }
                 // By the next look a busy log may have been cleaned again.
                 partition.observer?.logIsTooLong(of: partition)
