@@ -91,7 +91,7 @@ final class ConsumerGroupCoordinator {
                 clock: { [unowned shard] in
                     CoordinatorTime(
                         uptime: .now(),
-                        unixMilliseconds: shard.unixMilliseconds,
+                        unixMilliseconds: shard.stampTime,
                         retentionTime: shard.retentionTime
                     )
                 },

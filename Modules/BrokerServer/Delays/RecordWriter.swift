@@ -39,7 +39,7 @@ final class RecordWriter {
         // Compaction would drop a record without a key.
         let needsKeys = broker.metadata.cluster.configs(of: info).isCompacted
         var builder = RecordBatchBuilder()
-        let now = broker.unixMilliseconds
+        let now = broker.shard.stampTime
         for record in records {
             builder.append(
                 key: record.key ?? (needsKeys ? Self.key(ofLetter: record) : nil),

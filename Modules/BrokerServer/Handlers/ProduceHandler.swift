@@ -209,7 +209,7 @@ private struct PartitionProduce {
                 return produces.fail(part, refusal)
             }
             if partition.recordRules.usesAppendTime, admitted.held?.records.isAll != true {
-                (batch.maxTimestamp, batch.isAppendTime) = (broker.unixMilliseconds, true)
+                (batch.maxTimestamp, batch.isAppendTime) = (broker.shard.stampTime, true)
             }
             if bytesMade > 0 { ProduceTable.reserve(bytesMade, of: connection, broker.shard) }
             let ticket = produces.appending(

@@ -4,7 +4,8 @@ import Model
 
 /// When a replica cleans a compacted partition's log, and up to where.
 ///
-/// Each replica judges for itself, by its own clock and by what its own cleanings have left.
+/// Each replica judges for itself, by ``Shard/retentionTime`` and by what its own cleanings have
+/// left.
 struct CompactionRules: Equatable, Sendable {
     /// The share of the bytes that must not be cleaned yet; 0 to 1.
     private let dirtyRatioMin: Double
@@ -54,7 +55,9 @@ struct CompactionRules: Equatable, Sendable {
         var began: Int64?
         for segment in log.ended {
             if segment.end > first {
-                guard now &- segment.newest >= lagMin, segment.end <= stable else { break }
+                // Where age does not matter, a clock that is behind stops no cleaning.
+                let isOld = lagMin <= 0 || now &- segment.newest >= lagMin
+                guard isOld, segment.end <= stable else { break }
                 end = segment.end
             }
             if segment.end > cleaned {

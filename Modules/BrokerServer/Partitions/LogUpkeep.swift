@@ -72,7 +72,8 @@ final class LogUpkeep {
     /// One at a time, of all shards: each may take all of the memory that there is for keys.
     func cleanLogs() {
         guard !limits.isCleaning.load(ordering: .relaxed),
-            shard.shared.metadata.featureLevel >= FeatureLevel.cleanedLogs
+            shard.shared.metadata.featureLevel >= FeatureLevel.cleanedLogs,
+            let time = shard.retentionTime
         else { return }
         let now = shard.unixMilliseconds
         let partitions = shard.table.all
@@ -81,7 +82,7 @@ final class LogUpkeep {
         for _ in 0..<partitions.count {
             cleanedPlace = (cleanedPlace + 1) % partitions.count
             let partition = partitions[cleanedPlace]
-            guard let due = partition.cleaningDue(keysMax: keysMax, now: now) else {
+            guard let due = partition.cleaningDue(keysMax: keysMax, now: now, agreed: time) else {
                 continue
             }
             guard SharedLimits.begin(limits.isCleaning) else { return }

@@ -117,10 +117,12 @@ extension Partition {
     ///
     /// - Parameters:
     ///   - keysMax: for how many keys there is memory.
-    ///   - now: Unix milliseconds.
+    ///   - now: this machine's time, by which pauses end; Unix milliseconds.
+    ///   - agreed: the time by which records grow old, if that is another one.
     func cleaningDue(
         keysMax: Int,
-        now: Int64
+        now: Int64,
+        agreed: Int64? = nil
     ) -> (plan: BatchCleaner.Plan, upTo: LogIndex)? {
         guard let compaction, let replica, !replica.isSuspect, now >= cleaning.notBefore else {
             return nil
@@ -131,6 +133,7 @@ extension Partition {
             cleaning.dueSince = nil
             return nil
         }
+        let time = agreed ?? now
         // Aborted transactions may fill their list long before their bytes are worth a cleaning.
         let isCrowded = producers.transactions.isCrowded(from: replica.log.learntEndOffset)
         guard
@@ -141,7 +144,7 @@ extension Partition {
                 goal: isCrowded ? highWatermark : cleaning.goal,
                 stable: lastStableOffset,
                 bytesLeft: replica.log.cleanedBytes,
-                now: now
+                now: time
             ) ?? endBehindNotes(in: replica)
         else {
             cleaning.dueSince = nil
@@ -157,14 +160,16 @@ extension Partition {
         // What is left of the records before the log may have to be cleaned again without others.
         let isLearnt = replica.log.learntEndOffset >= replica.log.entriesStartOffset
         guard last >= replica.log.firstIndex || !isLearnt else { return nil }
+        // The time until which a deletion stays is stored: a clock that is behind must not cut it.
+        let behind = (observer?.stamp(for: time) ?? time) - time
         let plan = BatchCleaner.Plan(
             start: history.start,
             end: end,
             // If the start of the log was copied from another replica, its keys have to be read as
             // well.
             keysMax: keysMax,
-            deleteRetention: compaction.deleteRetention,
-            now: now,
+            deleteRetention: min(compaction.deleteRetention, .max - behind) + behind,
+            now: time,
             aborted: abortedTransactions(from: history.start, to: end).map {
                 BatchCleaner.Plan.Aborted($0.producerID, $0.firstOffset...$0.lastOffset)
             }

@@ -132,11 +132,13 @@ extension Partition {
         completion: @escaping (ProposalOutcome) -> Void
     ) {
         guard let replica else { return completion(.notLeader(.none)) }
-        guard case .endSegment = command else {
+        guard case .endSegment(let time) = command else {
             return replica.propose(command, completion: completion)
         }
         segmentEndsUnderWay += 1
-        replica.propose(command) { [weak self] outcome in
+        // No record of the segment counts as newer than this time.
+        let end = LogCommand.endSegment(time: observer?.stamp(for: time) ?? time)
+        replica.propose(end) { [weak self] outcome in
             self?.segmentEndsUnderWay -= 1
             completion(outcome)
         }

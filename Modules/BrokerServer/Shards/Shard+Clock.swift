@@ -1,3 +1,4 @@
+import Metadata
 import NIOCore
 import Synchronization
 
@@ -7,11 +8,16 @@ import Synchronization
 /// must not delete what was just written: so both clocks have to agree that it is old. The
 /// controller leader often runs on a broker's machine, so most brokers have to agree as well.
 ///
+/// A clock that is days behind must not make new things look old to the next leader: so a time that
+/// is stored is not far behind the one that most clocks show.
+///
 /// - Thread: any.
 final class ControllersClock: Sendable {
     /// Their Unix time less this machine's uptime, in milliseconds; `unknown` before they told it.
     private let difference = Atomic(unknown)
     private static let unknown = Int64.max
+    /// The same for the time that most clocks have reached.
+    private let reached = Atomic(unknown)
     /// The uptime in milliseconds from which this machine's clock counts without that of the
     /// controllers.
     private let waitEnd = Atomic(Int64(0))
@@ -29,11 +35,24 @@ final class ControllersClock: Sendable {
     /// - Parameters:
     ///   - time: theirs, in Unix milliseconds.
     ///   - brokers: that of most brokers, as in `BrokerHeartbeatResponse`.
+    ///   - areMany: whether there are enough brokers to outvote one wrong clock.
     ///   - unix: this machine's.
     /// - Returns: the difference in seconds once it is too large, 0 when that is over, else nil.
-    func note(_ time: Int64, brokers: Int64? = nil, unix: Int64, uptime: Int64) -> Int64? {
+    func note(
+        _ time: Int64,
+        brokers: Int64? = nil,
+        areMany: Bool = false,
+        unix: Int64,
+        uptime: Int64
+    ) -> Int64? {
         // Years that no clock shows would overflow.
-        guard (0..<1 << 50).contains(time) else { return nil }
+        let possible: Range<Int64> = 0..<1 << 50
+        guard possible.contains(time) else { return nil }
+        if possible.contains(brokers ?? time) {
+            // One clock that is ahead must not move the times of others.
+            let middle = [unix, time, brokers ?? unix].sorted()[1]
+            reached.store((areMany ? brokers ?? middle : middle) - uptime, ordering: .relaxed)
+        }
         let agreed = min(time, brokers ?? time)
         // Until a new leader has heard enough brokers, what was told before still counts.
         if agreed >= 0 { difference.store(agreed - uptime, ordering: .relaxed) }
@@ -53,6 +72,12 @@ final class ControllersClock: Sendable {
         }
         return uptime < waitEnd.load(ordering: .relaxed) ? nil : unix
     }
+
+    /// A time as it may be stored: that of the cluster, if it is far behind that.
+    func raised(_ time: Int64, uptime: Int64) -> Int64 {
+        let reached = reached.load(ordering: .relaxed)
+        return reached == Self.unknown ? time : max(time, uptime + reached - Self.tolerance)
+    }
 }
 
 extension Shard {
@@ -63,15 +88,26 @@ extension Shard {
         shared.limits.controllersClock.earlier(unix: unixMilliseconds, uptime: uptime)
     }
 
+    /// The time that is stored with things whose age counts later, in Unix milliseconds.
+    var stampTime: Int64 { stamp(for: unixMilliseconds) }
+
+    /// What is stored in the place of a time that was just read from a clock.
+    func stamp(for time: Int64) -> Int64 {
+        shared.limits.controllersClock.raised(time, uptime: uptime)
+    }
+
     /// Begins to wait for the controllers' time.
     func awaitClock() { shared.limits.controllersClock.await(uptime: uptime) }
 
     /// Compares this machine's clock with the controllers'; called with each heartbeat.
     func compareClock(with time: Int64, ofBrokers brokers: Int64?) {
-        let clock = shared.limits.controllersClock
-        if let seconds = clock.note(time, brokers: brokers, unix: unixMilliseconds, uptime: uptime)
-        {
-            BrokerLogLines.clockDiffers(by: seconds, logger)
-        }
+        let seconds = shared.limits.controllersClock.note(
+            time,
+            brokers: brokers,
+            areMany: shared.metadata.onlineBrokers.count >= 3,
+            unix: unixMilliseconds,
+            uptime: uptime
+        )
+        if let seconds { BrokerLogLines.clockDiffers(by: seconds, logger) }
     }
 }

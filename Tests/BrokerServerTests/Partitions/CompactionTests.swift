@@ -74,6 +74,7 @@ import Testing
     @Test func `young records are left alone, and old ones are cleaned in any case`() {
         let history = RetentionTests.history(segments: 5, bytes: 100)
         let young = [ConfigEntry("min.compaction.lag.ms", "\(3 * Self.hour)")]
+        #expect(Self.end([], history, hours: 0) == 500, "by default no age is asked for")
         #expect(Self.end(young, history, hours: 3) == nil)
         #expect(Self.end(young, history, hours: 5) == 200)
         let old = [ConfigEntry("max.compaction.lag.ms", "\(3 * Self.hour)")]

@@ -1,3 +1,10 @@
+import Compaction
+import DequeModule
+import KafkaProtocol
+import Metadata
+import Model
+import RaftHost
+import RaftLog
 import Testing
 
 @testable import BrokerServer
@@ -41,5 +48,98 @@ import Testing
             _ = clock.note(wrong, brokers: brokers, unix: wrong, uptime: 0)
             #expect(clock.earlier(unix: wrong, uptime: 0) == now + 60_000)
         }
+    }
+
+    @Test func `a time that is stored is not far behind that of most brokers`() {
+        let (clock, wrong) = (ControllersClock(), now - tenDays)
+        #expect(clock.raised(wrong, uptime: 0) == wrong, "nothing else is known")
+        for (leader, brokers) in [(wrong, now), (now + tenDays, now), (wrong, -1), (wrong, .max)] {
+            _ = clock.note(leader, brokers: brokers, areMany: true, unix: wrong, uptime: 0)
+            #expect(clock.raised(wrong, uptime: 1_000) == now - 59_000)
+            #expect(clock.raised(now, uptime: 1_000) == now)
+        }
+    }
+
+    @Test func `with few brokers one wrong clock moves no time that is stored`() {
+        let clock = ControllersClock()
+        for wrong in [now - tenDays, now + tenDays] {
+            let others: [(Int64, Int64?)] = [(wrong, now), (now, wrong), (wrong, nil)]
+            for (leader, brokers) in others {
+                _ = clock.note(leader, brokers: brokers, unix: now, uptime: 0)
+                #expect(clock.raised(0, uptime: 0) == now - 60_000)
+            }
+        }
+    }
+
+    // MARK: A whole broker
+
+    /// A broker that was told the others' time, and has then ended a segment of a compacted topic.
+    ///
+    /// - Parameter lead: by how much the others' clocks are ahead; milliseconds.
+    private func start(lead: Int64, _ configs: [ConfigEntry]) async throws -> TestBroker {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        let time = try await broker.reference.run { broker in
+            let time = broker.unixMilliseconds + lead
+            broker.shard.compareClock(with: time, ofBrokers: time)
+            return time
+        }
+        let client = try await broker.client()
+        let produced = try await ServingTests.produce(
+            client,
+            "t",
+            testBatch(["a"], timestamp: time)
+        )
+        #expect(produced.errorCode == 0)
+        await client.close()
+        try await broker.reference.run { broker in
+            guard let partition = broker.shard.table.partition("t", 0) else { return }
+            partition.endSegment(now: broker.unixMilliseconds)
+        }
+        let policy = ConfigEntry("cleanup.policy", "compact")
+        try await CompactionTests.configure(broker, [policy] + configs)
+        try await eventually {
+            try await broker.reference.run { broker in
+                guard let partition = broker.shard.table.partition("t", 0) else { return false }
+                return partition.compaction != nil && !partition.history.ended.isEmpty
+            }
+        }
+        return broker
+    }
+
+    @Test func `a broker whose clock is ahead compacts no young records`() async throws {
+        let young = ConfigEntry("min.compaction.lag.ms", "3600000")
+        let broker = try await start(lead: -tenDays, [young])
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.commit(.setFeatureLevel(FeatureLevel.newest))
+        }
+        try await eventually {
+            try await broker.reference.run {
+                $0.shard.shared.metadata.featureLevel == FeatureLevel.newest
+            }
+        }
+        let isTouched = try await broker.reference.run { broker -> Bool in
+            broker.shard.upkeep.cleanLogs()
+            guard let partition = broker.shard.table.partition("t", 0) else { return true }
+            return partition.cleaning.dueSince != nil
+                || partition.replica?.log.hasCleanedRecords != false
+        }
+        #expect(!isTouched)
+        try await broker.stop()
+    }
+
+    @Test func `what a broker whose clock is behind stores does not look old`() async throws {
+        let nineDays = tenDays / 10 * 9
+        let broker = try await start(lead: tenDays, [ConfigEntry("delete.retention.ms", "0")])
+        let leads = try await broker.reference.run { broker -> [Int64] in
+            guard let partition = broker.shard.table.partition("t", 0) else { return [] }
+            let now = broker.unixMilliseconds
+            let segment: Int64 = partition.history.ended.last?.newest ?? 0
+            let deletion = partition.cleaningDue(keysMax: 9, now: now)?.plan.deleteRetention ?? 0
+            return [segment - now, deletion, broker.shard.coordinator.unixMilliseconds - now]
+        }
+        #expect(leads.map { $0 > nineDays } == [true, true, true])
+        try await broker.stop()
     }
 }
