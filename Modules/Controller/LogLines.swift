@@ -215,7 +215,7 @@ enum LogLines {
             """
             The replica of partition \(partition.topicPartition) on broker \(lost.broker) is lost \
             or damaged (incarnation \(lost.incarnation)); incarnation \(node.incarnation) takes \
-            its place
+            its place if other copies can fill it
             """,
             metadata: fields(partition, .replicaReplaced)
         )

@@ -115,12 +115,14 @@ import Testing
 
     @Test func `no repair is promised where no other copy is in sync`() {
         func advice(inSync: [Int32]) -> String? {
-            var cluster = cluster(partitions: 1, led: 1)
+            var cluster = cluster(partitions: 1, led: inSync.isEmpty ? 0 : 1)
             cluster.topics[0].partitions[0].inSync = inSync
             cluster.brokers[0].condition = BrokerCondition(diskState: 0, damagedCopies: 1)
             let report = ClusterReport(of: cluster)
             return Finding.all(report).first { $0.what.contains("damaged data") }?.advice
         }
+        #expect(advice(inSync: [])?.contains("damaged as a whole") == true)
+        #expect(advice(inSync: [1])?.contains("damaged as a whole") == false)
         #expect(advice(inSync: [1])?.hasPrefix("No other copy can repair") == true)
         #expect(advice(inSync: [1, 2])?.hasPrefix("Other copies repair") == true)
     }

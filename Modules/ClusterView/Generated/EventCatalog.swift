@@ -183,7 +183,8 @@ Nothing needs to be done.
 Subject: A replica is lost or damaged and another one takes its place
 The broker came back with an empty data directory, or has found damage in its log. A new
 replica on the same broker is filled from the others; nothing that was acknowledged is lost
-as long as a majority of the partition's replicas is whole.
+as long as a majority of the partition's replicas is whole. Otherwise the partition stays down,
+and so does one with a single copy: martlet cluster doctor says what to do.
 If a disk was only not mounted: stop the broker, mount it and start the broker again. Look
 for the reason in the broker's own journal; disks that damage data should be replaced.
 -- be9e353dc1414b55b6efebaadd952a86
@@ -219,7 +220,8 @@ If the machine was not switched off: journalctl -b -1 -e for the reason of the c
 -- 777afb4b65884247971121765c70a3dd
 Subject: A replica's data is damaged; it neither votes nor acknowledges
 The replica takes no part in votes until it has been filled again from the others, which a
-controller brings about by itself while a majority of the group is whole.
+controller brings about by itself while a majority of the group is whole. For the only copy of a
+partition, see martlet-operations(7) on copies that are damaged as a whole.
 Check the disk and the memory of this machine: dmesg; smartctl -a; a disk that damages data
 should be replaced. martlet log verify reads a whole data directory, also while the daemon runs.
 -- 1e5c1eafa60040dc89adc02d746cafe9

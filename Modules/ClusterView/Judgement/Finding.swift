@@ -219,9 +219,16 @@ public struct Finding: Encodable, Equatable, Sendable {
             ? "Other copies repair them by themselves. What no other copy has whole is lost"
             : "No other copy can repair them. If the journal says that a directory is missing, put "
                 + "it back and restart the broker. Otherwise these records are lost"
-        return "\(repair), and readers and new copies stop there. The broker's journal names the "
-            + "offsets; martlet topic trim deletes all records up to them. Look at the disk, too: "
-            + "dmesg; smartctl -a"
+        let whole =
+            held.contains { $0.leader < 0 }
+            ? "If it names none and the partition has no leader, the copy is damaged as a whole: "
+                + "save its folder, whose .log files hold the records, before martlet topic "
+                + "recover; see martlet-operations(7). " : ""
+        return """
+            \(repair), and readers and new copies stop there. If the broker's journal names \
+            offsets, martlet topic trim deletes all records up to them. \(whole)Look at the disk, \
+            too: dmesg; smartctl -a
+            """
     }
 
     /// Copies that are behind although their brokers answer; others are those brokers' matter.
