@@ -70,9 +70,10 @@ import Testing
     func `a damaged batch before the newest state is still known after a restart`(
         isLarge: Bool
     ) async throws {
-        let bytes = UInt64(3 * size())
+        // Even the first state lies behind the damaged batch: there may be no time for a second.
+        let bytes = UInt64(7 * size())
         let host = { @Sendable (options: inout RaftHostOptions) in
-            if isLarge { options.stateEntryBytes = bytes } else { options.stateEntries = 3 }
+            if isLarge { options.stateEntryBytes = bytes } else { options.stateEntries = 7 }
         }
         let first = try await TestBroker.start(host: host)
         try await first.createTopic("t")
