@@ -61,11 +61,13 @@ import Testing
         func hear() async throws {
             try await broker.reference.run { broker in
                 guard let partition = broker.shard.table.partition("t", 0) else { return }
+                // A leader believes no other one of its own term.
+                let (term, isLeader) = (partition.leadership.term, partition.leadership.isLeader)
                 let news = Message(
                     type: .heartbeat,
                     to: partition.identity.node,
                     from: other,
-                    term: max(2, partition.leadership.term)
+                    term: isLeader ? term + 1 : max(2, term)
                 )
                 broker.manager.receive([
                     ReceivedMessage(group: partition.identity.group, message: news, chain: nil)
