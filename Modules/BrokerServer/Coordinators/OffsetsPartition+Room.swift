@@ -25,6 +25,14 @@ struct GroupRoom {
     fileprivate static let targetBytes = 32
     /// What a topic takes that a pattern matches, or in which a share group may have state.
     static let topicBytes = 64
+
+    /// What each record of a group takes more if its name is longer than names usually are.
+    ///
+    /// Memory holds a name once, but a saved state repeats it for each offset and member.
+    fileprivate static func nameBytes(of id: String) -> Int { max(0, id.utf8.count - 255) }
+
+    /// The same for a member of a group that the coordinator assigns: it has three records.
+    fileprivate static func memberNameBytes(of id: String) -> Int { 3 * nameBytes(of: id) }
 }
 
 extension CommittedOffset {
@@ -94,7 +102,7 @@ extension OffsetsPartition {
     /// The stored groups that hold the most, the largest first.
     func largestGroups(_ count: Int) -> [(id: String, bytes: Int)] {
         let all = store.groups.map { id, group in
-            (id: id, bytes: id.utf8.count + group.allOffsetBytes + group.imageBytes)
+            (id: id, bytes: id.utf8.count + group.allOffsetBytes(of: id) + group.imageBytes)
         }
         return Array(all.sorted { $0.bytes > $1.bytes }.prefix(count))
     }
@@ -112,7 +120,7 @@ extension OffsetsPartition {
     private func countBytes() -> Int {
         var (count, stored, live) = (0, 0, 0)
         for (id, group) in store.groups {
-            count += id.utf8.count + group.allOffsetBytes
+            count += id.utf8.count + group.allOffsetBytes(of: id)
             stored += group.imageBytes
         }
         // A group with members may not be stored yet.
@@ -127,14 +135,19 @@ extension OffsetsPartition {
         let stored = store.groups[id]
         let live = (groups[id]?.liveBytes ?? 0) + (modern[id]?.group.liveBytes ?? 0)
         let members = max(stored?.imageBytes ?? 0, live)
-        return (id.utf8.count + (stored?.allOffsetBytes ?? 0) + members, members)
+        return (id.utf8.count + (stored?.allOffsetBytes(of: id) ?? 0) + members, members)
     }
 }
 
 extension StoredGroups.Group {
     /// What its offsets take, with those of open transactions.
-    fileprivate var allOffsetBytes: Int {
-        pending.values.reduce(offsetBytes) { $1.values.reduce($0) { $0 + $1.offset.byteCount } }
+    fileprivate func allOffsetBytes(of id: String) -> Int {
+        let name = GroupRoom.nameBytes(of: id)
+        var count = offsetBytes + offsetCount * name
+        for producers in pending.values {
+            for one in producers.values { count += one.offset.byteCount + name }
+        }
+        return count
     }
 
     /// What the members in the record of a classic group take.
@@ -158,6 +171,7 @@ extension ModernGroup {
             $0 + ($1.matches?.topics.count ?? 0)
         }
         var count = topics * GroupRoom.topicBytes + targetCount * GroupRoom.targetBytes
+        count += members.count * GroupRoom.memberNameBytes(of: id)
         for (id, member) in members { count += id.utf8.count + member.subscription.byteCount }
         return count
     }
@@ -200,7 +214,9 @@ extension OffsetsPartition {
             old = size(group.members[place].clientID, group.members[place].protocols)
         }
         let instance = old == nil ? request.instanceID?.utf8.count ?? 0 : 0
-        return instance + Self.growth(from: old, to: size(request.clientID, request.protocols))
+        let name = old == nil && modern[id] != nil ? GroupRoom.memberNameBytes(of: id) : 0
+        let new = size(request.clientID, request.protocols)
+        return instance + name + Self.growth(from: old, to: new)
     }
 
     /// By how much a SyncGroup makes a classic group grow.
@@ -219,7 +235,8 @@ extension OffsetsPartition {
         guard old != nil || beat.epoch == MemberHeartbeat.joining else { return 0 }
         var new = old ?? MemberSubscription(clientID: beat.clientID)
         (new.topics, new.pattern) = (beat.topics ?? new.topics, beat.pattern ?? new.pattern)
-        return Self.growth(from: old?.byteCount, to: new.byteCount)
+        let name = old == nil ? GroupRoom.memberNameBytes(of: id) : 0
+        return name + Self.growth(from: old?.byteCount, to: new.byteCount)
     }
 
     /// By how much new targets make a group grow: a short name may stand for many partitions.
@@ -244,6 +261,7 @@ extension OffsetsPartition {
         if let producer, let pending = store.groups[id]?.pending[place] {
             old = pending[producer]?.offset
         }
-        return max(0, one.offset.byteCount - (old?.byteCount ?? 0))
+        guard let old else { return one.offset.byteCount + GroupRoom.nameBytes(of: id) }
+        return max(0, one.offset.byteCount - old.byteCount)
     }
 }

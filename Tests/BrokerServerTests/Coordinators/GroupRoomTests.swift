@@ -96,6 +96,25 @@ import Testing
         #expect(driver.commit(1, in: "other", metadata: note).value == [nil])
     }
 
+    @Test(arguments: [false, true])
+    func `long names do not make a saved state larger than the room`(hasMembers: Bool) {
+        let driver = ModernGroupDriver { $0.partitionBytesMax = Self.limit }
+        let anybody = Committer(memberID: "", instanceID: nil, generation: -1)
+        let offset = CommittedOffset(offset: 1, leaderEpoch: -1, metadata: "", commitTimestamp: 0)
+        for number in 0..<300 {
+            let id = "\(number / 30)" + String(repeating: "g", count: 2_000)
+            if hasMembers {
+                let beat = ModernGroupDriver.joining("m\(number)")
+                driver.table.heartbeat(id, .consumer, beat) { _ in }
+            } else {
+                let one = OffsetToCommit(topic: "t\(number)", partition: 0, offset: offset)
+                driver.table.commit(id, [one], by: anybody) { _ in }
+            }
+        }
+        let bytes = driver.table.captureRecords()().joined().count
+        #expect((Self.limit / 2...2 * Self.limit).contains(bytes))
+    }
+
     @Test func `members of classic groups need room, and give it back`() {
         let driver = start()
         let errors = (0..<20).map { join("g\($0)", bytes: 10_000, driver)?.error }
