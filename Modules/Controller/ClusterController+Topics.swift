@@ -372,6 +372,7 @@ extension ClusterController {
         }
         // Only the new values are checked: an earlier release may have accepted the others.
         let set = TopicConfigs(change.set.map { ConfigEntry($0.key, $0.value) })
+        try TopicValidation.validateLengths(of: set)
         var checked = set
         // These two must fit each other, also if only one of them is changed.
         let lags = [TopicConfig.minCompactionLagMs.name, TopicConfig.maxCompactionLagMs.name]

@@ -8,6 +8,8 @@ enum TopicValidation {
     static let partitionsMax = TopicInfo.partitionsMax
     /// The most replicas that a partition has.
     static let replicasMax = 32
+    /// The longest value of a setting, which may be the name of a topic; bytes.
+    private static let valueBytesMax = 255
 
     /// A request that passed the checks.
     struct ValidTopic {
@@ -29,6 +31,7 @@ enum TopicValidation {
         }
         let entries = topic.configs.sorted { $0.key < $1.key }
         let configs = TopicConfigs(entries.map { ConfigEntry($0.key, $0.value) })
+        try validateLengths(of: configs)
         if let refusal = TopicConfig.refusal(
             of: configs,
             isInternal: name.isInternal,
@@ -42,6 +45,16 @@ enum TopicValidation {
         }
         try validate(partitions: Int(topic.partitions), replicas: Int(topic.replicationFactor))
         return ValidTopic(name: name, configs: configs)
+    }
+
+    /// Refuses long values: every daemon holds them, and a number can have any amount of zeros.
+    static func validateLengths(of configs: TopicConfigs) throws(RequestFailure) {
+        for entry in configs.entries where entry.value.utf8.count > valueBytesMax {
+            throw RequestFailure(
+                .invalidConfig,
+                "The value of \(entry.key) has more than \(valueBytesMax) bytes."
+            )
+        }
     }
 
     private static func validate(partitions: Int, replicas: Int) throws(RequestFailure) {

@@ -297,6 +297,26 @@ import Testing
         #expect(topic.configs.minInsyncReplicas == 2)
     }
 
+    @Test(arguments: [(255, Int16(0)), (256, 40)])
+    func `zeros cannot make a setting as long as one likes`(length: Int, code: Int16) async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders")
+        let controller = world.controller
+        let set = ["retention.ms": String(repeating: "0", count: length)]
+        let topic = NewTopic(name: "new", partitions: 1, replicationFactor: 1, configs: set)
+        let creation = ControllerCreateTopicsRequest(topics: [topic], timeoutMs: 5_000)
+        let created = try await world.whileTicking(leadersReport: true) {
+            try await controller.createTopics(creation)
+        }
+        let change = ConfigChange(resourceType: 2, name: "orders", set: set)
+        let altered = try await world.whileTicking {
+            try await controller.alterConfigs(ControllerAlterConfigsRequest(resources: [change]))
+        }
+        #expect(created.topics.map(\.errorCode) == [code])
+        #expect(altered.resources.map(\.errorCode) == [code])
+    }
+
     @Test func `new partitions have as many replicas as the old ones`() async throws {
         let world = await World()
         try await world.registerAll()
