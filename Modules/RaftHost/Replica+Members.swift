@@ -101,7 +101,7 @@ extension Replica {
         do {
             let change = try ConfChange(bytes: entry.payload.copyBytes())
             if let (members, _) = ConfState.read(from: change.context) {
-                if node.confState() != members, isUnknown(to: members) { try node.adopt(members) }
+                if node.confState() != members, takesOver(members) { try node.adopt(members) }
                 guard node.confState() == members else { return contradict(members, entry) }
             }
             _ = node.applyConfChange(change)
@@ -116,11 +116,14 @@ extension Replica {
         stateMachine.configurationChanged(configuration)
     }
 
-    /// Whether this replica was no member yet when the others were these.
+    /// Whether this replica takes over the members that a change names, and does not check them.
     ///
-    /// Then they may be others than the log tells: it says nothing of a group that went on alone.
-    private func isUnknown(to others: ConfState) -> Bool {
-        ![others.voters, others.votersOutgoing, others.learners].joined().contains(nodeID)
+    /// It does while it knows none: a founder that starts after a reassignment joins, too. And it
+    /// does until it is one of them: they may be others than the log tells, which says nothing of a
+    /// group that went on alone.
+    private func takesOver(_ members: ConfState) -> Bool {
+        configuration == ConfState()
+            || ![members.voters, members.votersOutgoing, members.learners].joined().contains(nodeID)
     }
 
     /// Falls silent: replicas with the same log and other members would count other majorities.

@@ -52,6 +52,23 @@ import Testing
         }
     }
 
+    @Test func `a founder that starts late and joins learns the members from the log`() throws {
+        let cluster = HostCluster()
+        let late = cluster.hosts[2]
+        for host in cluster.hosts { try cluster.start(host) }
+        for host in cluster.hosts.prefix(2) {
+            cluster.startReplica(on: host, members: cluster.hosts)
+        }
+        let host = try #require(cluster.waitForLeader())
+        let leader = try #require(cluster.replica(host))
+        #expect(isDone(change([.init(.updateNode, host.node)], by: leader, in: cluster)))
+        cluster.startReplica(on: late, members: cluster.hosts, join: true)
+        #expect(cluster.run { cluster.replica(late)?.configuration == leader.configuration })
+        // Without its vote there is no leader.
+        cluster.kill(host)
+        #expect(cluster.waitForLeader() != nil)
+    }
+
     @Test func `one voter is exchanged for another jointly and the old one falls silent`() throws {
         let (cluster, leader) = try started()
         let newcomer = cluster.hosts[3]
