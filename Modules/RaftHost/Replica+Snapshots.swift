@@ -26,6 +26,7 @@ extension Replica {
             throw .malformedEntry(group: id, index: index, reason: reason)
         }
         applied = index
+        untold = 0
         snapshotIndex = index
         isBaseDamaged = false
         highWatermark = log.offset(after: index)

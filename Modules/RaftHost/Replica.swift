@@ -304,6 +304,7 @@ extension Replica {
             ? nil : HardState(term: message.term, vote: message.vote, commit: message.commit)
         if let first = message.entries.first, first.index <= log.lastIndex {
             stateMachine.truncated(from: first.index)
+            untold = min(untold, first.index - 1)
             if isDamaged { repairs.entries.removeAll { $0.damage.last >= first.index } }
         }
         let write = try log.prepare(

@@ -126,6 +126,28 @@ import Testing
         #expect(cluster.replica(leader, 1002)?.isSuspect == false)
     }
 
+    @Test func `a replica that starts damaged and loses its log's end can lead later`() throws {
+        let (cluster, former) = try cluster(30)
+        cluster.loses = { $0.type == .append }
+        for _ in 0..<20 { cluster.replica(former)?.propose(batch("lost"), .committed) { _ in } }
+        cluster.settle()
+        cluster.kill(former)
+        cluster.loses = { _ in false }
+        try #require(cluster.waitForLeader() != nil)
+        try killAll(cluster)
+        try damage(former, ".log")
+        for host in cluster.hosts { try cluster.start(host) }
+        let replica = try #require(cluster.replica(former))
+        let end = replica.log.lastIndex
+        #expect(replica.isDamaged)
+        expectWhole(cluster, 30)
+        let leader = try #require(cluster.waitForLeader())
+        leader.manager?.transferLeadership(of: 1001, to: former.node)
+        #expect(cluster.run { replica.leadership.isConfirmed })
+        #expect(replica.log.lastIndex < end)
+        try produce(1, cluster, former)
+    }
+
     /// Removes files of the oldest segment of the first group.
     private func remove(_ endings: [String], of host: HostCluster.Host) throws {
         for ending in endings {
