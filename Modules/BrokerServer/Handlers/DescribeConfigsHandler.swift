@@ -40,9 +40,10 @@ enum DescribeConfigsHandler {
                 result.errorCode = KafkaError.invalidRequest.rawValue
                 result.errorMessage = "unsupported resource type \(resource.resourceType)"
             }
-            result.configs = settings.filter {
-                resource.configurationKeys?.contains($0.name) ?? true
-            }.map { entry($0, body) }
+            // As in Kafka, an empty list asks for all keys, too.
+            let keys = resource.configurationKeys ?? []
+            result.configs = settings.filter { keys.isEmpty || keys.contains($0.name) }
+                .map { entry($0, body) }
             return result
         }
         request.answer { response.write(to: &$0, version: request.version) }

@@ -170,14 +170,15 @@ import Testing
         try await broker.stop()
     }
 
-    @Test func `a topic's configuration is described with its origin`() async throws {
+    @Test(arguments: [nil, []] as [[String]?])
+    func `a topic's configuration is described with its origin`(keys: [String]?) async throws {
         let broker = try await TestBroker.start { $0.messageBytesMax = 5_000 }
         try await broker.createTopic("t")
         let client = try await broker.client()
         var resource = DescribeConfigsRequest.DescribeConfigsResource()
         resource.resourceType = 2
         resource.resourceName = "t"
-        resource.configurationKeys = nil
+        resource.configurationKeys = keys
         var unknown = resource
         unknown.resourceName = "unknown"
         var request = DescribeConfigsRequest()
