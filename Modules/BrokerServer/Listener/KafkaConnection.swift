@@ -43,12 +43,12 @@ final class KafkaConnection: ChannelDuplexHandler {
     let broker: Broker
     private let limits: ListenerLimits
     private var context: ChannelHandlerContext?
-    private var splitter: KafkaFrameSplitter
+    var splitter: KafkaFrameSplitter
     private var order = ResponseOrder()
     /// The client id of the last request: most clients never change it.
     private var lastClientID = ""
     /// A whole frame that cannot be dispatched yet.
-    private var next: ByteBuffer?
+    var next: ByteBuffer?
     private var isClosing = false
     private var isAdvancing = false
     /// Whether the last dispatch stopped at a limit, so that more frames may be waiting.
@@ -120,15 +120,11 @@ extension KafkaConnection {
     func channelInactive(context: ChannelHandlerContext) {
         isClosing = true
         self.context = nil
-        broker.clients.closed(self)
         parkedFetch?.giveUp()
         fetchSession = nil
-        // What requests hold is given back with the last of them.
-        splitter = KafkaFrameSplitter()
-        next = nil
         order.removeAll(drop)
         (readyBytes, unsentBytes) = (0, 0)
-        count()
+        dispatchLeftovers()
         broker.memory.finished(self)
         context.fireChannelInactive()
     }
@@ -170,6 +166,7 @@ extension KafkaConnection {
 
     /// Dispatches what has arrived, sends what is ready and reads on, as far as the limits allow.
     func advance(dispatches: Bool = true) {
+        if isClosing, context == nil { return dispatchLeftovers() }
         guard !isAdvancing, !isClosed else { return }
         isAdvancing = true
         if dispatches { hasFrames = dispatchFrames() }
@@ -262,7 +259,7 @@ extension KafkaConnection {
         advance()
     }
 
-    private func dispatch(_ frame: ByteBuffer) {
+    func dispatch(_ frame: ByteBuffer) {
         requestStart = nil
         var reader = KafkaReader(request: frame)
         do {
@@ -406,6 +403,7 @@ extension KafkaConnection {
 
     /// Closes the connection and says why; answers that are ready and in order still leave.
     func close(_ reason: KafkaCloseReason) {
+        forgetLeftovers()
         guard !isClosing else { return }
         // Sending may make room for more requests, which are not wanted any more.
         isAdvancing = true
@@ -446,7 +444,7 @@ extension KafkaConnection {
     var takesAnswers: Bool { takenBytes > 0 && unsentBytes == 0 }
 
     /// Tells `ClientMemory` what this connection holds.
-    private func count() {
+    func count() {
         let now =
             splitter.heldBytes + (next?.readableBytes ?? 0) + requestBytes + readyBytes
             + unsentBytes + reservedBytes

@@ -1,0 +1,51 @@
+import KafkaProtocol
+import Model
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+@Suite struct LeftoverTests {
+    /// More requests than a turn takes, so that what follows them is left over.
+    private static let count = DispatchTurns.requestsMax + 1
+
+    private static func produce(to topic: String = "t", acks: Int16 = 0) -> ByteBuffer {
+        let request = ServingTests.produceRequest(topic, 0, testBatch(["a"]), acks: acks)
+        return TestClient.frame(.produce, 9, request)
+    }
+
+    /// How many records a topic has after a client has sent `count` of them with `acks=0`, then
+    /// some more requests, and has closed its connection at once.
+    private static func records(after more: [ByteBuffer]) throws -> Int {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        var bytes = ByteBuffer()
+        for frame in Array(repeating: produce(), count: count) + more {
+            bytes.writeImmutableBuffer(frame)
+        }
+        let client = try manual.connect()
+        manual.receive(bytes, on: client)
+        client.close(promise: nil)
+        for _ in 0..<2 * count where manual.broker.hasClients {
+            manual.loop.advanceTime(by: .milliseconds(1))
+        }
+        manual.settle()
+        #expect(!manual.broker.hasClients)
+        #expect(manual.broker.memory.held == 0)
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        return Int(partition.highWatermark.rawValue)
+    }
+
+    @Test func `what was sent with acks=0 is written though its client has gone`() throws {
+        let other = TestClient.frame(.apiVersions, 0, ApiVersionsRequest())
+        let records = try Self.records(after: [other, Self.produce(acks: -1), Self.produce()])
+        #expect(records == Self.count + 1)
+    }
+
+    @Test func `nothing is written behind a produce that has failed`() throws {
+        let records = try Self.records(after: [Self.produce(to: "unknown"), Self.produce()])
+        #expect(records == Self.count)
+    }
+}
