@@ -8,11 +8,13 @@ extension KafkaConnection {
     /// connection forgotten.
     ///
     /// A client has done with these once they are written. It sends other requests again if it
-    /// still wants them. Limits and quotas do not hold these back: they are in memory already, and
-    /// nothing follows them.
+    /// still wants them. A quota counts these and does not hold them back: they are in memory
+    /// already. The rest is dropped behind one that fails or has to be divided, and when the memory
+    /// of all clients is used up.
     func dispatchLeftovers() {
         var turn = DispatchTurns.begin(of: self, at: .now())
-        while !broker.memory.isExhausted, let frame = next.take() ?? (try? splitter.next()) {
+        while wantsLeftovers, longSlot == nil, !broker.memory.isExhausted {
+            guard let frame = next.take() ?? (try? splitter.next()) else { break }
             if Self.wantsNoAnswer(frame) { dispatch(frame) }
             guard broker.watch.turns.goesOn(&turn, after: nil, at: .now()) else {
                 count()
@@ -21,14 +23,9 @@ extension KafkaConnection {
         }
         broker.clients.closed(self)
         // What requests hold is given back with the last of them.
-        forgetLeftovers()
-        count()
-    }
-
-    /// Drops all that was not dispatched.
-    func forgetLeftovers() {
         splitter = KafkaFrameSplitter()
         next = nil
+        count()
     }
 
     /// Whether a frame is a produce with `acks=0`.

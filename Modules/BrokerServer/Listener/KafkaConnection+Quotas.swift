@@ -84,6 +84,12 @@ extension KafkaConnection {
         }
     }
 
+    /// Counts a produce whose connection is closed: the client's other connections wait for it.
+    func chargeClosed(_ request: KafkaRequest) {
+        guard request.api == .produce, !broker.quotas.areNone else { return }
+        _ = share(of: request.clientID).produce?.use(request.memory, at: .now())
+    }
+
     private func mute(until end: NIODeadline) {
         let isWaiting = quota.isMuted
         quota.mutedUntil = max(end, quota.mutedUntil ?? end)

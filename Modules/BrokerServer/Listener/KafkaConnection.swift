@@ -50,6 +50,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     /// A whole frame that cannot be dispatched yet.
     var next: ByteBuffer?
     private var isClosing = false
+    /// False once this side has had a reason to close the connection.
+    private(set) var wantsLeftovers = true
     private var isAdvancing = false
     /// Whether the last dispatch stopped at a limit, so that more frames may be waiting.
     private var hasFrames = false
@@ -58,7 +60,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     /// Whether a request is unanswered whose answer may be long.
     private var awaitsLongAnswer = false
     /// The request that is answered in parts: what comes after it must not overtake it.
-    private var longSlot: UInt64?
+    private(set) var longSlot: UInt64?
     /// What quotas make of it.
     var quota = ConnectionQuota()
     /// Whether `ConnectionWatch` lets it go on in a moment.
@@ -324,6 +326,7 @@ extension KafkaConnection {
         if request.slot == longSlot { longSlot = nil }
         guard !isClosed else {
             if let answer { drop(answer) }
+            chargeClosed(request)
             return count()
         }
         let answer = broker.quotas.areNone ? answer : charge(request, answer)
@@ -403,7 +406,7 @@ extension KafkaConnection {
 
     /// Closes the connection and says why; answers that are ready and in order still leave.
     func close(_ reason: KafkaCloseReason) {
-        forgetLeftovers()
+        wantsLeftovers = false
         guard !isClosing else { return }
         // Sending may make room for more requests, which are not wanted any more.
         isAdvancing = true
