@@ -405,7 +405,7 @@ extension MetricName {
         raftTransportBytes, raftTransportQueueBytes, raftStreams,
         walBytes, walFrames, walFrameBytes, walSyncDuration, walQueueDepth, tailCacheBytes,
         coldReads, segmentBytes, reusedFileBytes, scrubbedBytes, scrubFindings, scrubLastPass,
-        diskBytesFree, diskBytes, diskState,
+        compactions, compactedBytes, diskBytesFree, diskBytes, diskState,
         kafkaRequests, kafkaRequestDuration, kafkaConnectionsClosed, quotaWaits, shards,
         clientMemory, tlsHandshakeFailures, certificateExpiry, accessDenied,
         producedBytes, producedRecords, fetchedBytes, fetchesWaiting, produceDuplicates, partitions,

@@ -16,6 +16,13 @@ import Testing
         }
     }
 
+    @Test func `every metric stands in the list that the dashboard is made of`() throws {
+        let source = Self.lists.flatMap { repository.lines($0) }.joined(separator: " ")
+        let list = try #require(source.firstMatch(of: /let all: \[MetricName\] = \[(.*?)\]/))
+        let listed = list.output.1.matches(of: /\w+/).map { String($0.output) }
+        #expect(Set(names().map(\.constant)).subtracting(listed) == [])
+    }
+
     @Test func `every metric in the list is counted somewhere`() {
         let all = names()
         #expect(all.count > 40)
