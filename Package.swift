@@ -272,38 +272,6 @@ let modules: [Target] = [
     ),
 ]
 
-let tools: [Target] = [
-    tool("brokerd", ["BrokerAssembly", "Daemon"]),
-    tool("controllerd", ["ControllerAssembly", "Daemon"]),
-    tool("martlet-activatord", ["Activator", "Daemon"]),
-    tool("kafka-codegen"),
-    // Counts calls for heap memory, in whatever links it.
-    .target(name: "AllocationCounter", path: "Tools/AllocationCounter"),
-    tool("raft-benchmark", ["Model", "Raft", "AllocationCounter"]),
-    // What the verbs share: options, exit codes, words.
-    .target(
-        name: "ToolSupport",
-        dependencies: [
-            "Model", "KafkaProtocol", "Compression", "KafkaClient", "JournalHistory", "Settings",
-            "TLS", "Wording", nioCore, arguments,
-        ],
-        path: "Tools/ToolSupport",
-        swiftSettings: unoptimised
-    ),
-    tool("martlet", ["Model"]),
-    tool("martlet-simulate", ["Simulation", "RaftModel", arguments]),
-    // Every verb under its own name: what is installed.
-    tool(
-        "verbs",
-        [
-            "ToolSupport", "AclVerb", "AuditVerb", "BackupVerb", "BenchVerb", "CertVerb",
-            "ClusterVerb", "ConsumeVerb", "DeadLettersVerb", "DelayedVerb", "GroupVerb", "LogVerb",
-            "MetricsVerb", "MirrorVerb", "ProduceVerb", "RestoreVerb", "TopVerb", "TopicVerb",
-            "TxnVerb", "UserVerb", "WhyVerb",
-        ]
-    ),
-]
-
 let verbs: [Target] = [
     verb("acl", ["KafkaClient", "Model", "Security"]),
     verb("audit", ["JournalHistory", "KafkaClient", "Model"]),
@@ -335,6 +303,33 @@ let verbs: [Target] = [
     verb("consume", ["KafkaClient", "RecordBatch", "Model", nioCore]),
     verb("bench", ["KafkaClient", "KafkaProtocol", "RecordBatch", "Model", nioCore]),
 ].flatMap { $0 }
+
+let tools: [Target] = [
+    tool("brokerd", ["BrokerAssembly", "Daemon"]),
+    tool("controllerd", ["ControllerAssembly", "Daemon"]),
+    tool("martlet-activatord", ["Activator", "Daemon"]),
+    tool("kafka-codegen"),
+    // Counts calls for heap memory, in whatever links it.
+    .target(name: "AllocationCounter", path: "Tools/AllocationCounter"),
+    tool("raft-benchmark", ["Model", "Raft", "AllocationCounter"]),
+    // What the verbs share: options, exit codes, words.
+    .target(
+        name: "ToolSupport",
+        dependencies: [
+            "Model", "KafkaProtocol", "Compression", "KafkaClient", "JournalHistory", "Settings",
+            "TLS", "Wording", nioCore, arguments,
+        ],
+        path: "Tools/ToolSupport",
+        swiftSettings: unoptimised
+    ),
+    tool("martlet", ["Model"]),
+    tool("martlet-simulate", ["Simulation", "RaftModel", arguments]),
+    // Every verb under its own name: what is installed.
+    tool(
+        "verbs",
+        ["ToolSupport"] + verbs.filter { $0.type == .regular }.map { .byName(name: $0.name) }
+    ),
+]
 
 /// Right messages of every kind, and ways to spoil them.
 let captures = shared("Captures", ["Model", "InterBrokerProtocol"])
