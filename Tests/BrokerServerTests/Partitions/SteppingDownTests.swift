@@ -52,44 +52,37 @@ import Testing
         #expect(errors == [0] + Array(repeating: KafkaError.notLeaderOrFollower.rawValue, count: 3))
     }
 
-    @Test func `a leader that has fallen silent is named to nobody until it is heard again`()
-        async throws
+    @Test func `a leader that has fallen silent is named to nobody until it is heard again`() throws
     {
-        let broker = try await TestBroker.start()
-        try await broker.createTopic("t")
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let broker = manual.broker
+        let partition = try #require(broker.shard.table.partition("t", 0))
         let other = NodeID(owner: 2, incarnation: 1)
-        func hear() async throws {
-            try await broker.reference.run { broker in
-                guard let partition = broker.shard.table.partition("t", 0) else { return }
-                // A leader believes no other one of its own term.
-                let (term, isLeader) = (partition.leadership.term, partition.leadership.isLeader)
-                let news = Message(
-                    type: .heartbeat,
-                    to: partition.identity.node,
-                    from: other,
-                    term: isLeader ? term + 1 : max(2, term)
-                )
-                broker.manager.receive([
-                    ReceivedMessage(group: partition.identity.group, message: news, chain: nil)
-                ])
-            }
+        // A leader believes no other one of its own term.
+        let term = partition.leadership.term + 1
+        func hear() {
+            let news = Message(
+                type: .heartbeat,
+                to: partition.identity.node,
+                from: other,
+                term: term
+            )
+            broker.manager.receive([
+                ReceivedMessage(group: partition.identity.group, message: news, chain: nil)
+            ])
+            manual.settle()
         }
-        func leader(afterTicks count: Int = 0) async throws -> NodeID? {
-            try await broker.reference.run { broker in
-                for _ in 0..<count { broker.manager.tick() }
-                return broker.shard.table.partition("t", 0).flatMap {
-                    broker.leaders.leader(of: $0.identity.group)?.node
-                }
-            }
+        func leader(afterTicks count: Int = 0) -> NodeID? {
+            for _ in 0..<count { broker.manager.tick() }
+            return broker.leaders.leader(of: partition.identity.group)?.node
         }
-        try await hear()
-        #expect(try await leader() == other)
-        // The clock may add a tick of its own here and there.
-        #expect(try await leader(afterTicks: 3) == other)
-        #expect(try await leader(afterTicks: 2) == nil)
-        try await hear()
-        #expect(try await leader() == other)
-        try await broker.stop()
+        hear()
+        #expect(leader() == other)
+        #expect(leader(afterTicks: 3) == other)
+        #expect(leader(afterTicks: 2) == nil)
+        hear()
+        #expect(leader() == other)
     }
 
     @Test func `clients that ask in between are told of the successor`() async throws {

@@ -57,9 +57,13 @@ extension ShareServingTests {
         let member = try await ShareMember("1", broker)
         for number in 0..<ShareTable.groupsMax {
             try await beat("\(number)", epoch: 0, client)
-            try await fetch(as: "\(number)", member)
+            try await eventually {
+                try await fetch(as: "\(number)", member)
+                return try await places(broker).contains("\(number)")
+            }
         }
-        try await eventually { try await fetch(as: "g", member) != 0 }
+        let refusal = KafkaError.unknownServerError.rawValue
+        try await eventually { try await fetch(as: "g", member) == refusal }
         #expect(try await places(broker).count == ShareTable.groupsMax)
         for group in ["7", "8"] { try await beat(group, epoch: -1, client) }
         try await eventually {
