@@ -162,7 +162,9 @@ extension ModernGroup {
     mutating func noteAssigned(_ targets: some Sequence<Set<GroupPartition>>) {
         var counts: [TopicID: Int32] = [:]
         for one in targets.joined() {
-            counts[one.topic] = max(counts[one.topic] ?? 0, one.partition + 1)
+            // Those of a converted group come from its leader, which may have named any number.
+            let count = Int32(clamping: Int(one.partition) + 1)
+            counts[one.topic] = max(counts[one.topic] ?? 0, count)
         }
         planning.assigned = counts
     }

@@ -296,6 +296,20 @@ import Testing
         #expect(driver.join(driver.joinRequest(classic.memberID))?.leader == classic.memberID)
     }
 
+    @Test func `a converted group is loaded whatever partitions its leader has named`() throws {
+        let driver = Driver { $0.partitionBytesMax = 100_000 }
+        driver.world.topics.set("large", partitions: 10_000)
+        let classic = try #require(driver.join(driver.joinRequest("")))
+        let named = driver.topics.partitions("t", [0, -1, Int32.max])
+        #expect(driver.sync(classic, gives: named) == named)
+        // There is no room for new targets, so those of the leader stay in the log.
+        try driver.answer(Driver.joining("new", topics: ["large"]))
+        driver.failOver()
+        #expect(driver.group?.members[classic.memberID]?.target == named)
+        try driver.beat("new")
+        #expect(driver.group?.members[classic.memberID]?.target == driver.topics.partitions("t"))
+    }
+
     @Test func `groups that are no consumers are not converted`() throws {
         var request = driver.joinRequest("")
         request.protocolType = "connect"
