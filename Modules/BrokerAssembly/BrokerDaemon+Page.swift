@@ -18,9 +18,10 @@ extension BrokerDaemon {
             guard access.isEnforced, !access.superUsers.contains(where: { $0 == user }) else {
                 return []
             }
-            let names = user.map { [$0, Principal(AccessRule.wildcard)] }
+            // As texts, not as bytes: a login takes every way to write a user's name.
+            let names = user.map { [$0.name, AccessRule.wildcard] }
             return try await recovered.get().broker.accessRules().filter { rule in
-                names?.contains { $0 == Principal(text: rule.principal) } ?? true
+                names?.contains { $0 == Principal(text: rule.principal)?.name } ?? true
             }
         }
         options.loginRefused = { [audit = AuditLog(common.logger)] user, mechanism, address in

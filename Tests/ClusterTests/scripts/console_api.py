@@ -207,7 +207,7 @@ def plain():
 
 def allow(topic, operation, host="*"):
     rule = kafka.AclBinding(
-        kafka.ResourceType.TOPIC, topic, "LITERAL", "User:ann", host, operation, "ALLOW"
+        kafka.ResourceType.TOPIC, topic, "LITERAL", "User:Kate", host, operation, "ALLOW"
     )
     done(lambda: admin.create_acls([rule]))
 
@@ -215,7 +215,7 @@ def allow(topic, operation, host="*"):
 def secure():
     # Not the kind that the console tries first.
     kind = kafka.ScramCredentialInfo(kafka.ScramMechanism.SCRAM_SHA_256, 4096)
-    user = kafka.UserScramCredentialUpsertion("ann", kind, b"secret")
+    user = kafka.UserScramCredentialUpsertion("Kate", kind, b"secret")
     done(lambda: admin.alter_user_scram_credentials([user]))
     create("hers", "seen", "private")
     allow("seen", "DESCRIBE")
@@ -223,9 +223,9 @@ def secure():
     page = api("session")["token"]
     api("topics", token=page, status=401)
     assert b"it needs a login" in fetch("/status")[1]
-    ann = {"user": "ann", "password": "secret"}
-    api("session", "POST", ann, status=403)
-    token = api("session", "POST", ann, page)["token"]
+    kate = {"user": "Kate", "password": "secret"}
+    api("session", "POST", kate, status=403)
+    token = api("session", "POST", kate, page)["token"]
     until("she sees hers", lambda: [t["name"] for t in api("topics", token=token)["rows"]] == ["hers", "seen"])
     assert api("overview", token=token)["judgement"]["state"] == "unknown"
     producer = Producer(client)
@@ -248,15 +248,17 @@ def secure():
     allow("private", "READ", "127.0.0.1")
     until("the rule counts here", lambda: api("messages", topic="private", token=token, status=None))
     assert "names a host" in api("messages", topic="private", token=token, headers=far, status=403)
+    # Nor does it help to write her name in another way that logins take.
+    other = api("session", "POST", {**kate, "user": "\N{KELVIN SIGN}ate"}, page)["token"]
+    assert "names a host" in api("messages", topic="private", token=other, headers=far, status=403)
 
-    other = api("session", "POST", ann, page)["token"]
     api("session", "DELETE", token=other)
     api("topics", token=other, status=401)
-    done(lambda: admin.alter_user_scram_credentials([kafka.UserScramCredentialDeletion("ann", kind.mechanism)]))
+    done(lambda: admin.alter_user_scram_credentials([kafka.UserScramCredentialDeletion("Kate", kind.mechanism)]))
     until("a deleted user is out", lambda: not api("messages", topic="hers", token=token, status=None))
     for _ in range(5):
-        api("session", "POST", ann, page, 401)
-    api("session", "POST", ann, page, 429)
+        api("session", "POST", kate, page, 401)
+    api("session", "POST", kate, page, 429)
     until("the journal tells", lambda: "typed into the console" in open(log_file).read())
 
 
