@@ -223,9 +223,20 @@ extension LogWriter {
         (current, isLastFileOpen) = (file, false)
         position = UInt64(WALFormat.blockBytes)
         (hasSeal, secondSeal) = (false, nil)
+        // A start notices the loss of file 1 in any case: it finds folders of unknown groups.
+        isFileUnknown = file.sequence > 1
         if isCheckpointDue { beginCheckpoint() }
         makeSpare(for: 0)
         return file
+    }
+
+    /// Begins a checkpoint that points into the newest file, so that a start notices its loss.
+    ///
+    /// A new file gets none at once if another checkpoint is under way, or if no file is full.
+    /// Where many groups write, the checkpoint still waits for more full files.
+    func makeFileKnown() {
+        guard isFileUnknown, isWithinFile, wal.full.isEmpty || isCheckpointDue else { return }
+        beginCheckpoint()
     }
 
     /// Whether the files that are full are worth a checkpoint.

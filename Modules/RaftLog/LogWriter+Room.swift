@@ -31,7 +31,7 @@ extension LogWriter {
     func tryAgain() throws(DiskError) {
         // Deletions and the like come from elsewhere than what is settled at a tick.
         if hasSeal { try keepSeal() } else { settle() }
-        if isFileUnknown, isWithinFile { beginCheckpoint() }
+        makeFileKnown()
         tellRoomForRecords()
         let reused = segments.reused
         if !reused.isEmpty { backgroundStep { () throws(DiskError) in try reused.makeRoom() } }

@@ -159,8 +159,8 @@ final class LogWriter: @unchecked Sendable {
     var tombstones: [GroupIdentity] = []
     var checkpointSequence: UInt64
     var isCheckpointing = false
-    /// Whether the next start would not notice that the first file of this process is gone: no
-    /// checkpoint points into it yet.
+    /// Whether the next start would not notice that the newest file is gone: no checkpoint points
+    /// into it yet.
     var isFileUnknown = false
     /// The last one that became durable since the start.
     var durableCheckpoint: UInt64 = 0

@@ -52,6 +52,59 @@ import Testing
         }
     }
 
+    /// Begins a file that gets no checkpoint at once, as under heavy load, and lets a second pass.
+    ///
+    /// - Parameter isLate: whether a checkpoint has freed all files before; else one is under way.
+    private func hurry(_ files: MemoryFiles, isLate: Bool) throws -> Harness {
+        let harness = try live(files, entries: 1)
+        let log = try #require(harness.groups[1002])
+        let writer = harness.directory.writer
+        if isLate { writer.retireFile() }
+        writer.beginCheckpoint()
+        if isLate { harness.run() } else { harness.runWriters() }
+        let next = writer.nextFile
+        for _ in 0..<6 where writer.nextFile == next {
+            let write = try harness.prepare(log, term: 1, [makeBatch(bytes: 9000)])
+            harness.directory.submit([write]) { _ in }
+            harness.runWriters()
+        }
+        harness.run()
+        harness.directory.tryAgain()
+        harness.run()
+        return harness
+    }
+
+    @Test(arguments: [false, true])
+    func `a file that was begun under heavy load is missed, too`(isLate: Bool) throws {
+        let harness = try hurry(stopped(), isLate: isLate)
+        let writer = harness.directory.writer
+        let file = try #require(writer.current)
+        #expect(file.sequence == 3)
+        // One checkpoint is enough for that.
+        let checkpoint = writer.checkpointSequence
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(writer.checkpointSequence == checkpoint)
+        harness.files.restart(after: .nothing)
+        try harness.files.remove(file.file.path)
+        #expect(try Harness(harness.files).groups[1002]?.isSuspect == true)
+    }
+
+    @Test(arguments: PowerLossTests.Kind.allCases, [false, true])
+    func `no crash under heavy load raises an alarm`(kind: PowerLossTests.Kind, isLate: Bool) throws
+    {
+        let before = try stopped()
+        let first = try live(before.copy(), entries: 1).files.changeCount + 1
+        let last = try hurry(before.copy(), isLate: isLate).files.changeCount
+        for call in first...last {
+            let files = before.copy()
+            files.cut(at: call)
+            _ = try? hurry(files, isLate: isLate)
+            files.restart(after: kind.loss(UInt64(call)))
+            #expect(try Harness(files).directory.damage == nil, "call \(call)")
+        }
+    }
+
     @Test func `files may be missing after an orderly stop`() throws {
         let files = try stopped()
         for path in files.paths where path.contains("/wal/") { try files.remove(path) }
