@@ -247,6 +247,7 @@ extension LogWriter {
         isLast: Bool
     ) throws(DiskError) {
         wal.release(before: checkpoint.replayFrom.file)
+        try wal.removeSurplus(current: current != nil)
         withSegments { for store in stores { store.endCheckpoint() } }
         (durableCheckpoint, uncleared, bytesGivenInVain) = (checkpoint.sequence, [], 0)
         // The next checkpoint waits until that is done, but writers go on at once.

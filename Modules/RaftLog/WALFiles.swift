@@ -205,6 +205,22 @@ final class WALFiles {
         full.removeAll { $0.sequence < sequence }
     }
 
+    /// Removes free files while there are more files than there may be.
+    ///
+    /// The largest free ones stay, at least one: a long entry may wait for it, or come again.
+    func removeSurplus(current: Bool) throws(DiskError) {
+        while free.count > 1, full.count + free.count + (current ? 1 : 0) > countMax,
+            let place = free.indices.min(by: { free[$0].bytes < free[$1].bytes })
+        {
+            // Not in the background: the next file of the log may take this name.
+            do throws(DiskError) { try files.remove(free[place].file.path) } catch {
+                guard error.isOutOfRoom else { throw error }
+                return
+            }
+            free.remove(at: place)
+        }
+    }
+
     static func path(_ directory: String, _ sequence: UInt64) -> String {
         let digits = String(sequence, radix: 16)
         return "\(directory)/" + String(repeating: "0", count: 16 - digits.count) + digits + ".wal"

@@ -292,6 +292,23 @@ import Testing
         #expect(found.lastIndex == 8)
     }
 
+    @Test func `longer and longer entries leave no more files than there may be`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        let sizes = (2...7).map { 40_000 * $0 }
+        for bytes in sizes {
+            try harness.append(log, term: 1, [makeBatch(bytes: bytes)])
+            harness.directory.tryAgain()
+            harness.run()
+        }
+        #expect(try harness.files.list("\(Harness.root)/wal").count == harness.options.walFilesMax)
+        harness.files.restart(after: .everythingUnsynced)
+        let recovered = try Harness(harness.files)
+        #expect(recovered.directory.damage == nil)
+        let found = try #require(recovered.groups[1001])
+        #expect(try recovered.readAll(found).map(\.payload.count) == sizes)
+    }
+
     @Test func `a call that finds no room is made good later, and nothing is lost`() throws {
         let sound = Harness.newFiles()
         let first = Scenario(try Harness(sound, options: PowerLossTests.options), seed: 31)
