@@ -106,7 +106,8 @@ final class Reassigner {
             accepted: partition.acceptedTarget,
             isSettled: work.settled == replica.configuration,
             mark: work.mark,
-            progress: { replica.progress(of: $0) }
+            progress: { replica.progress(of: $0) },
+            isAt: { [shard] in shard.shared.metadata.isAt($0) }
         )
         if work.members != view.members {
             work.members = view.members

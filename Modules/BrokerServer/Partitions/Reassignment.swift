@@ -21,6 +21,8 @@ struct ReassigningGroup {
     var mark: LogIndex
     /// How far a member's log is known to match, and whether the member answers.
     var progress: (NodeID) -> (match: LogIndex, isActive: Bool)?
+    /// Whether a replica's broker runs and has its data directory.
+    var isAt: (ReplicaInfo) -> Bool
 
     /// What the next change of members depends on.
     var membership: MembershipView {
@@ -72,7 +74,7 @@ extension ReassignmentStep {
         if group.accepted < reassignment.version || (hasRemoved(info, group) && !group.isSettled) {
             return .accept(reassignment.version)
         }
-        let target = membershipTarget(info, reassignment.target, group.members)
+        let target = membershipTarget(info, reassignment.target, group)
         switch MembershipStep.next(towards: target, in: group.membership) {
         case .wait(let delay): return .wait(delay)
         case .change(let changes): return .change(changes)
@@ -82,13 +84,12 @@ extension ReassignmentStep {
     }
 
     /// What is to change: all replicas in one change.
-    ///
-    /// A damaged one is removed before its successor starts, which needs its directory.
     private static func membershipTarget(
         _ info: PartitionInfo,
         _ target: [NodeID],
-        _ members: ConfState
+        _ group: ReassigningGroup
     ) -> MembershipTarget {
+        let members = group.members
         let notStarted = info.desired.filter { !$0.isStarted }
         let leaving = (members.voters + members.learners).filter { !target.contains($0) }
         return MembershipTarget(
@@ -99,11 +100,25 @@ extension ReassignmentStep {
             notStarted: target.filter { info.replica($0)?.isStarted != true },
             removedFirst: leaving.filter { node in
                 guard let replica = info.replica(node) else { return false }
-                return notStarted.contains {
-                    $0.broker == replica.broker && $0.directoryID == replica.directoryID
-                }
+                return notStarted.contains { isInTheWay(replica, of: $0, group) }
             }
         )
+    }
+
+    /// Whether a replica has to be removed before its successor can start.
+    ///
+    /// A damaged one has the directory that its successor needs. One whose own directory has come
+    /// back is in the way, too: a broker runs one replica of a group at a time. Usually the
+    /// controllers then keep it and drop the successor. They do not if it is still marked as one
+    /// that joins, so it has to go.
+    private static func isInTheWay(
+        _ replica: ReplicaInfo,
+        of successor: ReplicaInfo,
+        _ group: ReassigningGroup
+    ) -> Bool {
+        guard replica.broker == successor.broker else { return false }
+        return replica.directoryID == successor.directoryID
+            || (replica.joins && group.isAt(replica) && group.isAt(successor))
     }
 
     /// Whether the group has removed replicas that the metadata still hold.

@@ -30,7 +30,8 @@ private struct Case {
             mark: 100,
             progress: { node in
                 (behind.contains(node) ? 99 : 100, !inactive.contains(node))
-            }
+            },
+            isAt: { !inactive.contains($0.node) }
         )
     }
 
@@ -255,6 +256,21 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         #expect(
             one.step == .change([.init(.addNode, successor), .init(.removeNode, n2)])
         )
+    }
+
+    @Test func `a voter whose directory is back does not hold up its successor for ever`() throws {
+        let successor = node(2, 2)
+        let target = [n1, successor, n3]
+        var one = try Case(own: n1, voters: [n1, n2, n3], target: target, unstarted: [successor])
+        let back = try #require(one.info.replicas.firstIndex { $0.node == n2 })
+        one.info.replicas[back].directoryID = DirectoryID(UniqueID(high: 9, low: 9))
+        #expect(one.step == .change([.init(.removeNode, n2)]))
+        // In these two cases the controllers keep it, and drop the successor.
+        var alone = one
+        alone.view.isAt = { $0.node != successor }
+        #expect(alone.step == .wait(.notStarted(successor)))
+        one.info.replicas[back].joins = false
+        #expect(one.step == .wait(.notStarted(successor)))
     }
 }
 
