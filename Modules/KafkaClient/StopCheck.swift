@@ -15,6 +15,9 @@ extension ClusterDescription {
     /// Partitions without a missing copy hold nobody up, nor do those of one copy or those that
     /// have no quorum already. A copy on a broker with a full disk does not help: it may be in
     /// sync, but takes no further records.
+    ///
+    /// Not every copy need have a vote: after a recovery and during a move, fewer than half of them
+    /// may be the quorum. So a partition that has a leader needs its last two copies in sync.
     public func partitionsAtRisk(withoutBroker broker: Int32) -> [QuorumAtRisk] {
         let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
         return topics.flatMap { topic in
@@ -27,7 +30,10 @@ extension ClusterDescription {
                 let isAtRisk = voters.contains {
                     Self.losesQuorum(members: partition.replicas, live: $0, without: broker)
                 }
-                guard isAtRisk else { return nil }
+                let isAmongLast =
+                    partition.leader >= 0 && partition.replicas.count > 2 && live.count <= 2
+                    && live.contains(broker)
+                guard isAtRisk || isAmongLast else { return nil }
                 return QuorumAtRisk(
                     partition: PartitionName(topic.name, partition.id),
                     missing: partition.replicas.filter { !live.contains($0) && !full.contains($0) },

@@ -56,7 +56,22 @@ import Testing
     }
 
     @Test func `a quorum that is lost already holds nobody up`() {
-        #expect(!atRisk([1, 2, 3], [1], without: 1))
+        var cluster = self.cluster([([1, 2, 3], [1])])
+        cluster.topics[0].partitions[0].leader = -1
+        #expect(cluster.partitionsAtRisk(withoutBroker: 1).isEmpty)
+    }
+
+    @Test func `the only voter after a recovery is needed, whether the others run or not`() {
+        var cluster = self.cluster([([1, 2, 3], [1])])
+        #expect(cluster.partitionsAtRisk(withoutBroker: 1).map(\.missing) == [[2, 3]])
+        #expect(cluster.partitionsAtRisk(withoutBroker: 2).isEmpty)
+        cluster.topics[0].partitions[0].offline = [2, 3]
+        #expect(cluster.partitionsAtRisk(withoutBroker: 1).map(\.missing) == [[2, 3]])
+    }
+
+    @Test func `copies that a move still fills do not stand in for a voter`() {
+        #expect(atRisk([1, 2, 3, 4, 5, 6], [1, 2], without: 2))
+        #expect(!atRisk([1, 2, 3, 4, 5, 6], [1, 2, 3], without: 2))
     }
 
     @Test func `a leader and a copy that lags are both needed while the third is away`() {
