@@ -63,12 +63,23 @@ public struct RaftParts: Sendable {
         let moving = await sum { $0.transferLeaderships() }
         guard moving > 0 else { return false }
         let end = ContinuousClock.now + limit
+        var nextTry = ContinuousClock.now + Self.transferPause
         while .now < end {
+            if .now >= nextTry {
+                _ = await sum { $0.transferRemainingLeaderships() }
+                nextTry = .now + Self.transferPause
+            }
             try? await Task.sleep(for: .milliseconds(50))
             if await sum({ $0.movableLeaderships }) == 0, await isSettled() { break }
         }
         return true
     }
+
+    /// After this time what is still led here is handed over again.
+    ///
+    /// Raft has given up a transfer by then. Daemons that stop together would pass leaderships to
+    /// and fro if they asked more often.
+    private static let transferPause = Duration.milliseconds(1_200)
 
     /// Adds up a count over the managers of all shards; one whose event loop has ended counts as 0.
     private func sum(_ count: @escaping @Sendable (RaftManager) -> Int) async -> Int {

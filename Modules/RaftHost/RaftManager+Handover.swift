@@ -72,6 +72,25 @@ extension RaftManager {
         return successor
     }
 
+    /// Hands over what is led here in spite of ``transferLeaderships()``: the transfer has failed,
+    /// or the leadership was won later.
+    ///
+    /// Now the most advanced replica is asked, since the one before may have been too slow.
+    /// - Returns: how many groups have begun to move; those that move already are left alone.
+    public func transferRemainingLeaderships() -> Int {
+        eventLoop.preconditionInEventLoop()
+        var moving = 0
+        for replica in table.replicas {
+            guard let next = successor(of: replica, among: replica.voters),
+                replica.node.status.transferee == .none
+            else { continue }
+            replica.transferLeadership(to: next)
+            markDirty(replica)
+            moving += 1
+        }
+        return moving
+    }
+
     /// Asks a group's leader, here or on another daemon, to hand leadership to a replica.
     ///
     /// The group need not have a replica here. Nothing answers: the request may be lost, and the

@@ -58,6 +58,20 @@ import Testing
         #expect(others.map { other in groups.count { isLed($0, by: other) } } == [6, 6])
     }
 
+    @Test func `a daemon that stops asks again after a transfer has failed`() throws {
+        let (cluster, leader, others) = try started()
+        let manager = try #require(leader.manager)
+        cluster.loses = { $0.type == .timeoutNow }
+        #expect(manager.transferLeaderships() == 1)
+        #expect(manager.transferRemainingLeaderships() == 0, "the first one is under way")
+        _ = cluster.run(ticks: 12) { false }
+        #expect(cluster.leaders().first === leader)
+        cluster.loses = { _ in false }
+        #expect(manager.transferRemainingLeaderships() == 1)
+        #expect(cluster.run { others.contains { $0 === cluster.leaders().first } })
+        #expect(manager.transferRemainingLeaderships() == 0)
+    }
+
     @Test func `nobody who lags is handed the leadership, and writes go on meanwhile`() throws {
         let (cluster, leader, others) = try started()
         let replica = try #require(cluster.replica(leader))
