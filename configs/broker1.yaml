@@ -375,7 +375,8 @@ disk_full_percent: 2
 disk_reserve_bytes: 64MiB
 
 # Old entries that this broker sends to replicas which lag far behind, all together, so that they
-# slow nobody else down. A partition that has no majority without such a replica is not held up.
+# slow nobody else down. A partition that has no majority without such a replica is not held up,
+# unless that replica needs records that compaction has left.
 # unit: bytes, KiB, MiB, GiB | default: 64MiB | 1MiB to 16GiB
 catch_up_bytes_per_second: 64MiB
 

@@ -34,7 +34,7 @@ public struct RaftHostOptions: Sendable {
     /// Replicas that lag far behind are sent so many bytes in a second, all together; 64 MiB.
     ///
     /// Entries that are still in memory are not counted. A group that has no majority without such
-    /// a replica does not wait for this budget.
+    /// a replica does not wait for this budget, except for the records before a cleaned log.
     public var catchUpBytesPerSecond = 64 << 20
     /// Whether such replicas are sent less while commits take longer than usual; false.
     ///

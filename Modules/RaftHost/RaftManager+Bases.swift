@@ -150,7 +150,9 @@ extension RaftManager {
         fetch.ticksLeft -= 1
         guard fetch.ticksLeft <= 0 else { return }
         fetch.attempts += 1
-        if fetch.isWhole || fetch.attempts > BaseFetch.attemptsMax { return replica.endBaseFetch() }
+        if fetch.isWhole || fetch.isInVain(leader: replica.core.leader) {
+            return replica.endBaseFetch()
+        }
         if fetch.keepsSound, fetch.attempts % BaseFetch.attemptsOfOne == 0 {
             fetch.source = anotherVoter(of: replica) ?? fetch.source
         }
@@ -246,6 +248,8 @@ extension RaftManager {
         guard replica.members.contains(message.from) else { return }
         // Without a snapshot's place it asks since what it has is damaged.
         if message.commit == 0 { replica.repairs.asked[message.from] = ticks }
+        // Already now: the question may wait long for the budget.
+        replica.keepSnapshot(for: message.from)
         // One that was asked again takes the place of the former one, or it might never have its
         // turn.
         let former = baseQuestions.firstIndex {
@@ -282,7 +286,6 @@ extension RaftManager {
             replica.snapshotIsOutdated(for: question.from)
             return scheduleFlush()
         }
-        replica.keepSnapshot(for: question.from)
         guard from < below, below <= UInt64(replica.highWatermark.rawValue),
             sender?.takesCatchUp(to: question.from.owner) ?? false
         else { return }

@@ -3,11 +3,12 @@ import LogCapture
 import Model
 import NIOCore
 import Raft
-import RaftHost
 import RaftLog
 import RecordBatch
 import Telemetry
 import Testing
+
+@testable import RaftHost
 
 /// Groups whose logs are cleaned: whoever lacks the beginning gets the state there and the records
 /// that are left, and damaged ones come from another replica.
@@ -191,6 +192,22 @@ import Testing
         #expect(try offsets(cluster, newcomer) == Self.left + Array(40..<50))
         #expect(cluster.run { cluster.replica(leader)?.log.isBeginningHeld == false })
         #expect(try clean(cluster, leader) != nil)
+    }
+
+    @Test func `a copy that waits long for the budget goes on where it was`() throws {
+        let (cluster, leader) = try started(catchUpBytesPerTick: 100)
+        let newcomer = try join(cluster, leader)
+        let replica = try #require(cluster.replica(newcomer))
+        #expect(cluster.run { replica.baseFetch?.mark != nil })
+        let fetch = try #require(replica.baseFetch)
+        cluster.appends = []
+        // Others have used up the budget of 45 seconds.
+        leader.manager?.catchUps.spend(450 * 100)
+        _ = cluster.run(ticks: 400) { false }
+        #expect(replica.baseFetch === fetch)
+        #expect(!cluster.appends.contains { $0.message.type == .snapshot })
+        #expect(hasAll(cluster, newcomer, of: leader))
+        #expect(try offsets(cluster, newcomer) == Self.left)
     }
 
     @Test func `a process that ends in between begins anew`() throws {
