@@ -129,8 +129,32 @@ final class PendingFetch: WaitingFetch {
         }
     }
 
+    /// Gives an error to an item whose client would wrongly think that it has read everything,
+    /// since the high watermark is old or missing.
+    ///
+    /// That is an item which was not looked at, or which would have waited if it were alone.
+    private func refuseIfEndIsUnknown(_ place: Int) {
+        let item = items[place]
+        guard !item.hasNews, item.bytes == 0 else { return }
+        guard let partition = partitions[place] else {
+            items[place].error = broker.absenceError(item.topic, item.partitionID)
+            return
+        }
+        if partition.leadership.isLeader {
+            // Clients pause after an error, so a new leader gives none to a client that sees more
+            // to come, or that misses nothing. Its log has all that was committed.
+            let end = limits.readsCommitted ? partition.lastStableOffset : partition.highWatermark
+            let missesNothing = max(item.offset, partition.highWatermark) >= partition.knownEnd
+            if item.offset < end || missesNothing { return }
+        } else if !limits.rack.isEmpty, partition.isFollowing {
+            return
+        }
+        items[place].error = .notLeaderOrFollower
+    }
+
     private func answer() {
         for (place, partition) in partitions.enumerated() {
+            if partition?.isConfirmedLeader != true { refuseIfEndIsUnknown(place) }
             guard let partition else { continue }
             if partition.abortedGone.since >= coldStart {
                 // The client gets nothing, and asks again.

@@ -93,6 +93,49 @@ import Testing
         #expect(end.errorCode == 0 && end.leaderEpoch == wanted.leaderEpoch && end.endOffset == 1)
     }
 
+    /// A fetch from `t`, and from a partition that it does not have.
+    private static func fetchWithUnknownPartition(from offset: Int64 = 0) -> FetchRequest {
+        var request = ServingTests.fetchRequest("t", offset, wait: 600_000)
+        var unknown = request.topics[0].partitions[0]
+        unknown.partition = 7
+        request.topics[0].partitions.append(unknown)
+        return request
+    }
+
+    @Test(arguments: [Int64(0), 1, 2])
+    func `a new leader refuses only a client that would stop too early`(offset: Int64) throws {
+        try commit("a")
+        manual.settle()
+        try commit("b")
+        var unconfirmed = leader.partition.leadership
+        unconfirmed.isConfirmed = false
+        leader.partition.leadershipChanged(unconfirmed)
+        try #require(leader.partition.highWatermark == 1)
+        try #require(leader.partition.knownEnd == 2)
+        let error: KafkaError = offset == 1 ? .notLeaderOrFollower : .none
+
+        let besideOther = try fetch(Self.fetchWithUnknownPartition(from: offset))
+        #expect(besideOther?.errorCode == error.rawValue)
+
+        try #require(try fetch(ServingTests.fetchRequest("t", offset, wait: 600_000)) == nil)
+        manual.broker.clients.endWaits()
+        let hurried = try fetched()
+        #expect(hurried?.errorCode == error.rawValue)
+    }
+
+    @Test func `a partition that is not here gets its error in a full answer, too`() throws {
+        try commit("a")
+        manual.settle()
+        var request = Self.fetchWithUnknownPartition()
+        request.maxBytes = 1
+        manual.receive(TestClient.frame(.fetch, 12, request), on: client)
+        manual.settle()
+        let response = try answer(.fetch, 12, FetchResponse.self)
+        let partitions = try #require(response?.responses.first?.partitions)
+        #expect(testValues(partitions.first?.records) == ["a"])
+        #expect(partitions.last?.errorCode == KafkaError.unknownTopicOrPartition.rawValue)
+    }
+
     @Test func `the first fetch after an election waits for its minimum of bytes`() throws {
         let bytes = Int32(2 * testBatch(["a"]).readableBytes)
         let request = ServingTests.fetchRequest("t", 0, wait: 600_000, bytesMin: bytes)
