@@ -118,6 +118,7 @@ final class ClientConnections {
 
     /// Closes connections that are too slow or idle; called ten times a second.
     func tick(_ ticks: UInt64, at now: NIODeadline) {
+        memory.findCrowdingAddress(among: connections.values)
         memory.tick(now)
         if ticks % 10 == 0 { watch.look(at: now, logger) }
         guard ticks % 100 == 0 else { return }

@@ -10,6 +10,10 @@ import Synchronization
 /// Clients that have not logged in yet share a part of the first quarter, so that they keep no user
 /// out.
 ///
+/// One address may take all of it, since all clients may be behind one proxy. But while it holds
+/// more than half, the other addresses together have a quarter of their usual part whatever it
+/// holds. That comes on top, out of what is left for the heap's holes.
+///
 /// Each event loop has one of these, for its connections. All count what is held together, and one
 /// connection of the broker is favored at a time. Who waits on another event loop than the one that
 /// gives memory back learns of it with the next tick.
@@ -41,7 +45,8 @@ final class ClientMemory {
     ///
     /// Every request changes what is held. To tell them each time would make the loops wait for
     /// each other.
-    private static let untoldMax = 64 << 10
+    static let untoldMax = 64 << 10
+    private var crowding: CrowdingAddress
     private var waiting: Deque<KafkaConnection> = []
     /// How long the favored connection may be silent.
     private let silenceMax: TimeAmount
@@ -64,6 +69,7 @@ final class ClientMemory {
     /// Shares out what the limits say.
     init(_ limits: ListenerLimits, _ counts: SharedLimits, eventLoop: any EventLoop) {
         self.counts = counts
+        self.crowding = CrowdingAddress(counts)
         // The heap keeps holes between large buffers, which nobody holds and which are memory, too.
         self.budget = limits.memoryMax / 4 * 3
         // Where the largest request may have more than a quarter, the holes have to make room.
@@ -86,8 +92,10 @@ final class ClientMemory {
     private func rest(for connection: KafkaConnection) -> Int {
         let used =
             held - (favored?.heldBytes ?? counts.favoredBytes.load(ordering: .relaxed))
-        if connection.isLoggingIn { return shared / 4 - used }
-        return (connection.takesAnswers ? shared : shared / 4 * 3) - used
+        let part =
+            connection.isLoggingIn ? shared / 4 : connection.takesAnswers ? shared : shared / 4 * 3
+        guard let address = crowding.address, address != connection.peer else { return part - used }
+        return max(part - used, part / 4 - (held - crowding.held))
     }
 
     /// What a connection may hold at present.
@@ -115,6 +123,23 @@ final class ClientMemory {
     }
 
     /// Counts what a connection has taken or given back.
+    func change(by bytes: Int, of connection: KafkaConnection) {
+        if let address = crowding.address, address == connection.peer { crowding.change(by: bytes) }
+        change(by: bytes)
+    }
+
+    /// Looks whether one address holds more than half; called at every tick.
+    func findCrowdingAddress(among connections: some Sequence<KafkaConnection>) {
+        var holdings: [String: Int] = [:]
+        if isShort {
+            for connection in connections where connection.heldBytes > 0 {
+                holdings[connection.peer, default: 0] += connection.heldBytes
+            }
+        }
+        crowding.look(at: holdings, bytesMax: shared / 2)
+    }
+
+    /// Counts what was taken or given back, whoever it is for.
     func change(by bytes: Int) {
         untold += bytes
         if abs(untold) > Self.untoldMax { tellOthers() }

@@ -454,7 +454,7 @@ extension KafkaConnection {
         guard now != heldBytes else { return }
         let change = now - heldBytes
         heldBytes = now
-        broker.memory.change(by: change)
+        broker.memory.change(by: change, of: self)
     }
 
     private func watch() {

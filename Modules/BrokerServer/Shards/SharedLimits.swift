@@ -12,6 +12,10 @@ public final class SharedLimits: Sendable {
     let isFavoring = Atomic(false)
     /// What that connection holds, as its event loop has said last: all others share the rest.
     let favoredBytes = Atomic(0)
+    /// What the clients of each address held at the last ticks; empty unless memory is short.
+    let bytesByAddress = Mutex<[String: Int]>([:])
+    /// What the `CrowdingAddress` holds.
+    let crowdingBytes = Atomic(0)
     /// Whether a log is being cleaned, which may take all of the memory that there is for keys.
     let isCleaning = Atomic(false)
     /// What the controllers' clock says of this machine's.

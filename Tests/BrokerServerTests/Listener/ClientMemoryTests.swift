@@ -121,6 +121,57 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `half requests of one address leave room for other addresses`() throws {
+        let manual = try ManualBroker(options: {
+            $0.limits.memoryMax = 4 << 20
+            $0.limits.frameBytesMax = 1 << 20
+        })
+        manual.createTopic("t")
+        func sendHalf(_ bytes: Int, from address: String) throws -> EmbeddedChannel {
+            var half = Self.largeRequest("t", bytes: bytes)
+            half.moveWriterIndex(to: half.writerIndex - 1)
+            let channel = try manual.connect(from: address)
+            manual.receive(half, on: channel)
+            return channel
+        }
+        func isServed(_ address: String) throws -> Bool {
+            let channel = try manual.connect(from: address)
+            manual.receive(TestClient.frame(.metadata, 9, MetadataRequest()), on: channel)
+            manual.settle()
+            return try manual.answers(on: channel).readableBytes > 0
+        }
+        let hostile = try (0..<6).map { _ in try sendHalf(600_000, from: "10.0.0.1") }
+        try #require(manual.broker.memory.isExhausted)
+        manual.broker.clients.tick(1, at: .now())
+        #expect(try isServed("10.0.0.2"))
+        #expect(try !isServed("10.0.0.1"))
+
+        // What it takes between two ticks is not taken from the others.
+        _ = try sendHalf(600_000, from: "10.0.0.1")
+        #expect(try isServed("10.0.0.2"))
+
+        // Their room has an end, and what it gives back is not counted twice.
+        _ = try sendHalf(400_000, from: "10.0.0.3")
+        hostile[0].pipeline.syncOperations.fireChannelInactive()
+        #expect(try !isServed("10.0.0.2"))
+    }
+
+    @Test func `the event loops find the crowding address together, and forget it`() {
+        let counts = SharedLimits(TestBroker.brokerOptions { _ in })
+        var (first, second) = (CrowdingAddress(counts), CrowdingAddress(counts))
+        first.look(at: ["a": 60, "b": 70], bytesMax: 100)
+        #expect(first.address == nil)
+        second.look(at: ["a": 50], bytesMax: 100)
+        first.look(at: ["a": 60, "b": 70], bytesMax: 100)
+        #expect(first.address == "a" && second.address == "a")
+        #expect(first.held == 110 && second.held == 110)
+        first.change(by: 1 << 20)
+        #expect(second.held == first.held)
+        first.look(at: [:], bytesMax: 100)
+        second.look(at: [:], bytesMax: 100)
+        #expect(first.address == nil && second.address == nil && first.held == 0)
+    }
+
     @Test func `who has not logged in yet leaves most of the memory to others`() async throws {
         let broker = try await TestBroker.start()
         try await broker.reference.run { broker in

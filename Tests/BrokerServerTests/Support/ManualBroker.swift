@@ -23,7 +23,8 @@ final class ManualBroker {
     /// Starts on the disks that there are, each with a data directory.
     init(
         on disks: [MemoryFiles] = [MemoryFiles()],
-        brokers: (any BrokerAccess)? = nil
+        brokers: (any BrokerAccess)? = nil,
+        options change: (inout BrokerOptions) -> Void = { _ in }
     ) throws {
         var random = SystemRandomNumberGenerator()
         var (directories, logs): ([LogDirectory], [GroupLog]) = ([], [])
@@ -55,7 +56,7 @@ final class ManualBroker {
             logger: log.logger
         )
         let journal = TestBroker.makeJournal(files, reader, loop, log)
-        let options = TestBroker.brokerOptions { _ in }
+        let options = TestBroker.brokerOptions(change)
         controller = TestController(nil)
         broker = TestBroker.makeBroker(
             manager,
@@ -95,8 +96,9 @@ final class ManualBroker {
     }
 
     /// Connects a client.
-    func connect() throws -> EmbeddedChannel {
+    func connect(from address: String? = nil) throws -> EmbeddedChannel {
         let channel = EmbeddedChannel(loop: loop)
+        if let address { channel.remoteAddress = try SocketAddress(ipAddress: address, port: 1) }
         try broker.clients.accept(channel, for: broker)
         return channel
     }
