@@ -87,4 +87,17 @@ extension CompressionCodec {
         }
         return try result.get()
     }
+
+    /// Why Java's client cannot read a stream that this module may read; nil if its first bytes
+    /// show no reason.
+    ///
+    /// Kafka takes no such stream from a producer. Logs and backups of earlier releases may have
+    /// some.
+    public func flaw(atStartOf bytes: UnsafeRawBufferPointer) -> String? {
+        switch self {
+        case .gzip where GzipStream.isZlib(bytes): "a zlib stream is marked as gzip"
+        case .lz4 where LZ4Frame.hasLinkedBlocks(bytes): "lz4 blocks must not depend on each other"
+        default: nil
+        }
+    }
 }

@@ -38,6 +38,11 @@ enum GzipStream {
         return result
     }
 
+    /// Whether a stream begins as RFC 1950 says: with its method in the lower four bits.
+    static func isZlib(_ input: UnsafeRawBufferPointer) -> Bool {
+        !input.isEmpty && Int32(input[0] & 0x0f) == Z_DEFLATED
+    }
+
     static func decompress(
         _ input: UnsafeRawBufferPointer,
         limit: Int

@@ -4,6 +4,10 @@ import CLZ4
 enum LZ4Frame {
     /// Kafka's default level, for which Java's client takes the fast compressor.
     private static let fastLevel = 9
+    /// The first bytes of a frame; its flags follow.
+    private static let magic: [UInt8] = [0x04, 0x22, 0x4d, 0x18]
+    /// The flag that says that no block refers to those before it.
+    private static let independentFlag: UInt8 = 0x20
 
     static func compress(_ bytes: [UInt8], level: Int?) throws(CompressionError) -> [UInt8] {
         var preferences = LZ4F_preferences_t()
@@ -29,6 +33,12 @@ enum LZ4Frame {
         }
         guard LZ4F_isError(status) == 0 else { throw .failed(.lz4) }
         return result
+    }
+
+    /// Whether the blocks of the first frame may depend on each other.
+    static func hasLinkedBlocks(_ input: UnsafeRawBufferPointer) -> Bool {
+        input.count > magic.count && input.starts(with: magic)
+            && input[magic.count] & independentFlag == 0
     }
 
     static func decompress(

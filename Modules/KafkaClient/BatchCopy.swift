@@ -6,7 +6,8 @@ import RecordBatch
 /// A batch that was read from a partition, in the form in which it can be written to another one.
 ///
 /// Mostly the records are not looked at. They are packed anew where a broker would not take the
-/// batch as it is: when records in it are missing, are not wanted or have the broker's time.
+/// batch as it is: when records in it are missing, are not wanted or have the broker's time, or
+/// are compressed in a way that not all clients read.
 public struct BatchCopy: Sendable {
     /// The batch, without offsets and producer.
     let bytes: [UInt8]
@@ -35,7 +36,10 @@ public struct BatchCopy: Sendable {
             throw .badRecords("\(batch.partition): codec \(header.attributes.codec) is unknown")
         }
         let isWhole = start <= header.baseOffset.rawValue && !header.isCleaned
-        guard isWhole, !header.attributes.contains(.logAppendTime) else {
+        let flaw = batch.bytes.withUnsafeReadableBytes {
+            codec.flaw(atStartOf: UnsafeRawBufferPointer(rebasing: $0[RecordBatchHeader.size...]))
+        }
+        guard isWhole, flaw == nil, !header.attributes.contains(.logAppendTime) else {
             let records = try batch.records().filter { $0.offset >= start }
             guard let packed = try Self.pack(records, codec, batch) else { return nil }
             self = packed

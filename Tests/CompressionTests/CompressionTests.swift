@@ -82,6 +82,8 @@ private func bytes(hex: String) -> [UInt8] {
         let codec = try #require(CompressionCodec(name: stream.codec))
         let packed = bytes(hex: stream.hex)
         #expect(try codec.decompress(packed, limit: text.count) == text, "\(stream.title)")
+        let flaw = packed.withUnsafeBytes { codec.flaw(atStartOf: $0) }
+        #expect((flaw != nil) == (stream.title == "zlib"))
     }
 
     @Test(arguments: CompressionCodec.allCases)

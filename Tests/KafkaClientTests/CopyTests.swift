@@ -84,6 +84,18 @@ import Testing
         #expect(header.attributes.codec == CompressionCodec.gzip.rawValue)
     }
 
+    @Test func `a batch whose lz4 blocks depend on each other is packed anew`() throws {
+        let sound = try Self.batch(["a", "b"], at: 7, codec: .lz4)
+        let header = try #require(RecordBatchHeader(sound))
+        var linked = Array(sound[RecordBatchHeader.size...])
+        // The frame's flags, the size of its blocks, and the checksum of both.
+        linked.replaceSubrange(4..<7, with: [0x40, 0x40, 0xc0])
+        let fetched = try FetchedBatch(header.batch(of: linked), of: Self.place, from: 0)
+        let copy = try #require(try BatchCopy(fetched))
+        #expect(copy.offsets == [7..<9])
+        #expect(copy.bytes[RecordBatchHeader.size...] == sound[RecordBatchHeader.size...])
+    }
+
     @Test func `times that a broker gave become the records' own`() throws {
         let bytes = try Self.batch(["a", "b"], at: 0, attributes: .logAppendTime)
         let fetched = try FetchedBatch(bytes, of: Self.place, from: 0)

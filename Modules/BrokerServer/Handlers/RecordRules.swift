@@ -131,6 +131,10 @@ struct RecordRules: Equatable, Sendable {
                 guard delays != nil, case .success = walked else { return walked }
                 return holdBack(packed, header, now: now) ?? walked
             }
+            let source = CompressionCodec(rawValue: header.attributes.codec)
+            if let flaw = source?.flaw(atStartOf: packed) {
+                return .failure(ProduceRefusal(.invalidRecord, flaw))
+            }
             do throws(CompressionError) {
                 let records = try CompressionCodec.records(
                     packed,

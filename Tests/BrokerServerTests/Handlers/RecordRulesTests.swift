@@ -68,6 +68,19 @@ func testBatch(
         #expect(torn == ProduceRefusal(.invalidRecord, "damaged \(codec.name) stream"))
     }
 
+    @Test func `streams that Java's client cannot read are refused`() throws {
+        // Both are sound streams, of no bytes.
+        let zlib: [UInt8] = [0x78, 0x9c, 3, 0, 0, 0, 0, 1]
+        let linked: [UInt8] = [0x04, 0x22, 0x4d, 0x18, 0x40, 0x40, 0xc0, 0, 0, 0, 0]
+        let gzip = try refusal(batch(claiming: 1, records: zlib, codec: .gzip))
+        #expect(gzip == ProduceRefusal(.invalidRecord, "a zlib stream is marked as gzip"))
+        let lz4 = try refusal(batch(claiming: 1, records: linked, codec: .lz4))
+        #expect(lz4 == ProduceRefusal(.invalidRecord, "lz4 blocks must not depend on each other"))
+        // What an earlier release has stored is still read.
+        #expect(try CompressionCodec.gzip.decompress(zlib, limit: 1).isEmpty)
+        #expect(try CompressionCodec.lz4.decompress(linked, limit: 1).isEmpty)
+    }
+
     @Test(arguments: [CompressionCodec.gzip, .snappy, .lz4, .zstd])
     func `a batch that grows beyond the limit is refused by it`(codec: CompressionCodec) throws {
         var rules = RecordRules()
