@@ -233,7 +233,8 @@ struct RecordRules: Equatable, Sendable {
             )
         }
         let time = header.baseTimestamp &+ record.timestampDelta
-        let age = now &- time
+        let (difference, isTooOld) = now.subtractingReportingOverflow(time)
+        let age = isTooOld ? Int64.max : difference
         // -1 says that a record has no time.
         guard age <= pastMax && 0 &- age <= futureMax || time == -1 else {
             return ProduceRefusal(

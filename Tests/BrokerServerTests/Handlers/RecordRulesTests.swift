@@ -119,6 +119,16 @@ func testBatch(
         #expect(!RecordRules(.defaults, messageBytesMax: 1).limitsTimes)
     }
 
+    @Test(arguments: [Int64.min, Int64.min + 999])
+    func `the earliest times are too old for a topic with a limit`(time: Int64) throws {
+        let old = try testBatch(["a"], codec: .none, timestamp: time)
+        let header = try #require(old.withUnsafeReadableBytes { RecordBatchHeader($0) })
+        var rules = RecordRules()
+        _ = try rules.admit(old, header, now: 1_000).get()
+        rules.pastMax = 500
+        #expect(try refusal(old, rules, now: 1_000)?.error == .invalidTimestamp)
+    }
+
     @Test func `a header that tells another greatest time than the records is found out`() throws {
         for codec in CompressionCodec.allCases {
             let batch = try testBatch(["a", "b"], codec: codec)
