@@ -135,11 +135,9 @@ enum TopicHandlers {
                 )
             )
         }
-        var assignments: [String: [BrokerID]] = [:]
-        for assignment in topic.assignments {
-            assignments["\(assignment.partitionIndex)"] = assignment.brokerIds.map {
-                BrokerID($0)
-            }
+        guard let assignments = Self.assignments(of: topic) else {
+            let message = "a partition is assigned more than once"
+            return .failure(TopicRefusal(error: .invalidReplicaAssignment, message: message))
         }
         let partitions =
             isAssigned
@@ -165,6 +163,17 @@ enum TopicHandlers {
         )
         if isAssigned { new.assignments = assignments }
         return .success(new)
+    }
+
+    /// The brokers of each partition, by its number; nil if a number is repeated.
+    private static func assignments(
+        of topic: CreateTopicsRequest.CreatableTopic
+    ) -> [String: [BrokerID]]? {
+        var brokers: [String: [BrokerID]] = [:]
+        for assignment in topic.assignments {
+            brokers["\(assignment.partitionIndex)"] = assignment.brokerIds.map { BrokerID($0) }
+        }
+        return brokers.count == topic.assignments.count ? brokers : nil
     }
 
     private static func answer(
@@ -255,8 +264,8 @@ extension TopicHandlers {
                     topicID: topic.topicId == .zero ? nil : TopicID(topic.topicId)
                 )
             } : body.topicNames.map { TopicReference(name: $0) }
-        // Those that the client may not delete are answered here; nil for the others.
-        let refused = wanted.map { refusal(of: $0, broker, request) }
+        // Those that are refused are answered here; nil for the others.
+        let refused = wanted.map { refusal(ofAmbiguous: $0) ?? refusal(of: $0, broker, request) }
         let rest = zip(wanted, refused).filter { $1 == nil }.map(\.0)
         let answer = { (deleted: [DeletedTopic]) in
             var deleted = deleted[...]
@@ -293,6 +302,17 @@ extension TopicHandlers {
     private static func partitionCount(of topic: TopicReference, _ broker: Broker) -> Int {
         if let name = topic.name { return Int(broker.metadata.partitionCount(of: name) ?? 0) }
         return topic.topicID.flatMap { broker.metadata.topic($0) }?.partitions.count ?? 0
+    }
+
+    /// Refuses a name together with an id: they may be those of different topics.
+    private static func refusal(ofAmbiguous topic: TopicReference) -> DeletedTopic? {
+        guard let name = topic.name, let id = topic.topicID else { return nil }
+        return DeletedTopic(
+            name: name,
+            topicID: id,
+            errorCode: KafkaError.invalidRequest.rawValue,
+            message: "both the name and the id of a topic are given"
+        )
     }
 
     /// What a client is told that may not delete a topic; nil if it may.

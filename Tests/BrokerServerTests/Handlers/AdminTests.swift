@@ -77,12 +77,19 @@ import Testing
         _ client: TestClient,
         _ name: String,
         partitions: Int32 = 2,
-        replicas: Int16 = -1
+        replicas: Int16 = -1,
+        assigning numbers: [Int32] = []
     ) async throws -> CreateTopicsResponse.CreatableTopicResult {
         var topic = CreateTopicsRequest.CreatableTopic()
         topic.name = name
         topic.numPartitions = partitions
         topic.replicationFactor = replicas
+        topic.assignments = numbers.map { number in
+            var assignment = CreateTopicsRequest.CreatableTopic.CreatableReplicaAssignment()
+            assignment.partitionIndex = number
+            assignment.brokerIds = [1]
+            return assignment
+        }
         var request = CreateTopicsRequest()
         request.topics = [topic]
         request.timeoutMs = 10_000
@@ -109,6 +116,10 @@ import Testing
         #expect(try await create(client, "not a name").errorCode == 17)
         #expect(try await create(client, "u", partitions: 0).errorCode == 37)
         #expect(try await create(client, "u", replicas: 0).errorCode == 38)
+        #expect(
+            try await create(client, "u", partitions: -1, assigning: [0, 1, 1]).errorCode == 39
+        )
+        #expect(try await create(client, "u", partitions: -1, assigning: [1, 0]).errorCode == 0)
         try await broker.stop()
     }
 
@@ -128,6 +139,22 @@ import Testing
         try await broker.createTopic("t")
         let fresh = try await ServingTests.produce(client, "t", testBatch(["c"]))
         #expect(fresh.baseOffset == 0)
+        try await broker.stop()
+    }
+
+    @Test func `a topic is not deleted by its name together with an id`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        var topic = DeleteTopicsRequest.DeleteTopicState()
+        topic.name = "t"
+        topic.topicId = UniqueID(high: 9, low: 9)
+        var request = DeleteTopicsRequest()
+        request.topics = [topic]
+        request.timeoutMs = 10_000
+        let answer = try await client.call(.deleteTopics, 6, request, DeleteTopicsResponse.self)
+        #expect(answer.responses.map(\.errorCode) == [42])
+        #expect(try await metadata(client, ["t"]).topics[0].errorCode == 0)
         try await broker.stop()
     }
 
