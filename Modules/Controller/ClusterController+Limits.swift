@@ -27,6 +27,8 @@ extension ClusterController {
         for entry in delta.set.entries where BrokerConfig.named(entry.key) == nil {
             throw RequestFailure(.invalidRequest, BrokerConfig.unknown(entry.key))
         }
+        // Only the new values: an earlier release may have accepted the others.
+        try TopicValidation.validateLengths(of: delta.set)
         var configs = metadata.brokerConfigs
         delta.apply(to: &configs)
         if let refusal = BrokerConfig.refusal(of: configs) {

@@ -40,6 +40,9 @@ import Testing
         _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
         #expect(try await alter(world, change, validateOnly: true).map(\.errorCode) == [0])
         #expect(world.log.store.metadata.brokerConfigs == .defaults)
+        let zeros = String(repeating: "0", count: 256)
+        let long = ConfigChange(resourceType: 4, name: "", set: ["log.retention.ms": zeros])
+        #expect(try await alter(world, long).map(\.errorCode) == [40])
         let results = try await alter(
             world,
             change,
