@@ -296,6 +296,20 @@ enum BrokerLogLines {
         )
     }
 
+    static func producesDropped(_ peer: String, _ reason: String, _ logger: Logger) {
+        logger.info(
+            "Dropped produces with acks=0 of client \(peer), whose connection is closed: \(reason)",
+            metadata: ["MARTLET_PEER": "\(peer)"]
+        )
+    }
+
+    static func moreProducesDropped(_ peer: String, _ count: Int, _ logger: Logger) {
+        logger.info(
+            "Dropped produces with acks=0 of \(count) more connections of client \(peer)",
+            metadata: ["MARTLET_PEER": "\(peer)"]
+        )
+    }
+
     static func connectionFailed(_ peer: String, _ error: any Error, _ logger: Logger) {
         logger.debug(
             "The connection of client \(peer) failed: \(error)",

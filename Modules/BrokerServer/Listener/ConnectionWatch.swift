@@ -15,6 +15,7 @@ final class ConnectionWatch {
     /// How long each connection may go on before it has to wait there.
     var turns = DispatchTurns()
     private var lines = LineBudget<String>()
+    private var dropLines = LineBudget<String>()
 
     /// A pause in which the loop looks after everybody else.
     private static let pause = TimeAmount.microseconds(100)
@@ -33,6 +34,9 @@ final class ConnectionWatch {
         }
         for (peer, count) in lines.takeUnlogged(now: now) {
             BrokerLogLines.moreConnectionsClosed(peer, count, logger)
+        }
+        for (peer, count) in dropLines.takeUnlogged(now: now) {
+            BrokerLogLines.moreProducesDropped(peer, count, logger)
         }
     }
 
@@ -65,6 +69,13 @@ final class ConnectionWatch {
     ) {
         guard let unlogged = lines.take(peer) else { return }
         BrokerLogLines.handshakeFailed(peer, listener, error, unlogged, logger)
+    }
+
+    /// Logs why produces with `acks=0` are lost at a close, a few times for each address.
+    func droppedProduces(_ peer: String, _ reason: String, _ logger: Logger) {
+        guard let unlogged = dropLines.take(peer) else { return }
+        if unlogged > 0 { BrokerLogLines.moreProducesDropped(peer, unlogged, logger) }
+        BrokerLogLines.producesDropped(peer, reason, logger)
     }
 
     /// Logs why a connection is closed, a few times for each address: clients come back at once.

@@ -10,22 +10,53 @@ extension KafkaConnection {
     /// A client has done with these once they are written. It sends other requests again if it
     /// still wants them. A quota counts these and does not hold them back: they are in memory
     /// already. The rest is dropped behind one that fails or has to be divided, and when the memory
-    /// of all clients is used up.
+    /// of all clients is used up; a line in the log says so.
     func dispatchLeftovers() {
         var turn = DispatchTurns.begin(of: self, at: .now())
-        while wantsLeftovers, longSlot == nil, !broker.memory.isExhausted {
-            guard let frame = next.take() ?? (try? splitter.next()) else { break }
-            if Self.wantsNoAnswer(frame) { dispatch(frame) }
+        // If nothing can be dispatched, frames are read only for the log, and for one turn.
+        let isHindered = obstacle != nil
+        while let frame = next.take() ?? (try? splitter.next()) {
+            if Self.wantsNoAnswer(frame) { dispatch(leftover: frame) }
             guard broker.watch.turns.goesOn(&turn, after: nil, at: .now()) else {
+                if isHindered { break }
                 count()
                 return broker.watch.advanceLater(self)
             }
         }
         broker.clients.closed(self)
         // What requests hold is given back with the last of them.
+        forgetLeftovers()
+        count()
+    }
+
+    /// Logs that a produce with `acks=0` has failed when there is no connection left to close.
+    func noteAfterClose(_ reason: KafkaCloseReason) {
+        if case .unacknowledgedError = reason { dropLeftovers(because: reason.description) }
+    }
+
+    /// Why no leftover is dispatched any more; nil if they are.
+    private var obstacle: String? {
+        // Only the label: the text of a failed login has the user's name, which may be a password.
+        if let closeReason { return "the broker has ended it (\(closeReason.label))" }
+        if longSlot != nil { return "a long request or a login was under way" }
+        return broker.memory.isExhausted ? "client_memory_bytes is used up" : nil
+    }
+
+    private func dispatch(leftover frame: ByteBuffer) {
+        if let obstacle { return dropLeftovers(because: obstacle) }
+        dispatch(frame)
+        // The parts of a request do not begin on a closed connection.
+        if longSlot != nil { dropLeftovers(because: "one of them names too many partitions") }
+    }
+
+    private func dropLeftovers(because reason: String) {
+        broker.watch.droppedProduces(peer, reason, broker.logger)
+        forgetLeftovers()
+    }
+
+    private func forgetLeftovers() {
         splitter = KafkaFrameSplitter()
         next = nil
-        count()
     }
 
     /// Whether a frame is a produce with `acks=0`.

@@ -50,8 +50,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     /// A whole frame that cannot be dispatched yet.
     var next: ByteBuffer?
     private var isClosing = false
-    /// False once this side has had a reason to close the connection.
-    private(set) var wantsLeftovers = true
+    /// The first reason that this side has had to close the connection.
+    private(set) var closeReason: KafkaCloseReason?
     private var isAdvancing = false
     /// Whether the last dispatch stopped at a limit, so that more frames may be waiting.
     private var hasFrames = false
@@ -406,8 +406,9 @@ extension KafkaConnection {
 
     /// Closes the connection and says why; answers that are ready and in order still leave.
     func close(_ reason: KafkaCloseReason) {
-        wantsLeftovers = false
-        guard !isClosing else { return }
+        guard closeReason == nil else { return }
+        closeReason = reason
+        guard !isClosing else { return noteAfterClose(reason) }
         // Sending may make room for more requests, which are not wanted any more.
         isAdvancing = true
         sendReady()

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import LogCapture
 import Model
 import NIOCore
 import NIOEmbedded
@@ -17,7 +18,15 @@ import Testing
 
     /// How many records a topic has after a client has sent `count` of them with `acks=0`, then
     /// some more requests, and has closed its connection at once.
-    private static func records(after more: [ByteBuffer]) throws -> Int {
+    ///
+    /// - Parameters:
+    ///   - stops: whether the broker closes the connection first, as it does when it stops.
+    ///   - reason: stands in the one line about dropped produces; nil if there is to be none.
+    private static func records(
+        after more: [ByteBuffer],
+        stops: Bool = false,
+        reason: String? = nil
+    ) throws -> Int {
         let manual = try ManualBroker()
         defer { manual.close() }
         manual.createTopic("t")
@@ -27,13 +36,16 @@ import Testing
         }
         let client = try manual.connect()
         manual.receive(bytes, on: client)
-        client.close(promise: nil)
+        if stops { manual.broker.clients.closeAll() } else { client.close(promise: nil) }
         for _ in 0..<2 * count where manual.broker.hasClients {
             manual.loop.advanceTime(by: .milliseconds(1))
         }
         manual.settle()
         #expect(!manual.broker.hasClients)
         #expect(manual.broker.memory.held == 0)
+        let lines = manual.log.texts.filter { $0.hasPrefix("Dropped produces with acks=0") }
+        #expect(lines.count == (reason == nil ? 0 : 1))
+        if let reason, let line = lines.first { #expect(line.contains(reason)) }
         let partition = try #require(manual.broker.shard.table.partition("t", 0))
         return Int(partition.highWatermark.rawValue)
     }
@@ -45,7 +57,11 @@ import Testing
     }
 
     @Test func `nothing is written behind a produce that has failed`() throws {
-        let records = try Self.records(after: [Self.produce(to: "unknown"), Self.produce()])
-        #expect(records == Self.count)
+        let more = [Self.produce(to: "unknown"), Self.produce()]
+        #expect(try Self.records(after: more, reason: "acks=0 failed") == Self.count)
+    }
+
+    @Test func `the log tells what is dropped when the broker stops`() throws {
+        #expect(try Self.records(after: [], stops: true, reason: "(shutdown)") < Self.count)
     }
 }

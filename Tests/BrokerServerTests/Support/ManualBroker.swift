@@ -14,6 +14,7 @@ import Telemetry
 /// A broker in the test's own thread: its clock, disk and clients move when the test says so.
 final class ManualBroker {
     let loop = EmbeddedEventLoop()
+    let log = LogCapture()
     private let writer = ManualExecutor()
     private let reader = ManualExecutor()
     let broker: Broker
@@ -47,7 +48,6 @@ final class ManualBroker {
             logs += found
         }
         let files = disks[0]
-        let log = LogCapture()
         let manager = RaftManager(
             eventLoop: loop,
             directory: directories[0],
