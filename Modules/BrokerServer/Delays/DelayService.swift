@@ -5,6 +5,7 @@ import Logging
 import Metadata
 import Model
 import NIOCore
+import RaftHost
 import RaftLog
 import Synchronization
 import Systemd
@@ -202,8 +203,11 @@ extension DelayService {
         guard now() >= nextWaitingLine[kind] ?? 0 else { return }
         nextWaitingLine[kind] = now() + 60_000
         let place = "\(leader.partition.topic)-\(leader.partition.id)"
+        let isShort = leader.partition.replica?.takesOwnRecords == false
         let cause =
-            leader.configs.deadLetterTopic.map { "\($0) cannot be written to: \(error)" }
+            leader.configs.deadLetterTopic.map {
+                isShort ? "the disk here is full" : "\($0) cannot be written to: \(error)"
+            }
             ?? "the topic has no \(TopicConfig.martletDeadLetterTopic.name)"
         let count = leader.held.count(.dead)
         let letters = count == 1 ? "1 dead letter waits" : "\(count) dead letters wait"

@@ -97,6 +97,10 @@ final class DueMessageWriter {
         if kind == .dead, leader.configs.deadLetterTopic == nil {
             return pause(after: .unknownTopicOrPartition)
         }
+        // Letters that cannot be noted as written would be written again after each pause.
+        if kind == .dead, leader.partition.replica?.takesOwnRecords == false {
+            return pause(after: .kafkaStorageError)
+        }
         let messages = takeDue(now: now)
         guard !messages.isEmpty else { return }
         if queue.first.map({ $0.due > now }) ?? true {

@@ -2,6 +2,7 @@ import Compression
 import InterBrokerProtocol
 import Model
 import NIOCore
+import RaftHost
 import RecordBatch
 
 /// The dead letters of some records that a share group has given up.
@@ -150,6 +151,10 @@ extension ShareLeader {
         nextLetters[group] = .max
         guard let target = rules(of: group).deadLetterTopic else {
             return finish(runs, of: group, as: .dropped)
+        }
+        // Letters that cannot be noted as written would be written again after each pause.
+        guard partition.replica?.takesOwnRecords == true else {
+            return postpone(group, "the disk here is full")
         }
         let origin = DeadLetter(
             reason: "",

@@ -2,10 +2,11 @@ import Disk
 import Metadata
 import Model
 import NIOCore
-import RaftHost
+import RecordBatch
 import Testing
 
 @testable import BrokerServer
+@testable import RaftHost
 
 /// Three calm brokers with the topic `t`.
 private final class CalmCluster: SimulatedCluster {
@@ -113,6 +114,46 @@ private final class CalmCluster: SimulatedCluster {
         let leader = try #require(partition.leadShares())
         shard.shares.tick()
         #expect(leader.table.groups["g"]?.runs == runs)
+    }
+
+    @Test func `dead letters wait while their own partition has no room to note them`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["martlet.dead.letter.topic": "dead", "martlet.delay.enable": "true"])
+        try cluster.controllers.create(#require(TopicName("dead")), partitions: 1)
+        try cluster.append()
+        cluster.pass(3_000_000)
+        let (host, shard, partition) = try #require(cluster.leading)
+        let copies = cluster.hosts.compactMap { $0.broker?.shard.table.partition("dead", 0) }
+        let letterCount = { copies.map(\.highWatermark.rawValue).max() ?? 0 }
+        // The letters go to a broker that has room.
+        let here = try #require(shard.table.partition("dead", 0)?.replica)
+        let other = try #require(here.members.first { $0 != here.nodeID })
+        shard.manager.transferLeadership(of: here.id, to: other)
+        cluster.until(20_000_000, "another leader") {
+            copies.contains { $0.isConfirmedLeader && $0.replica !== here }
+        }
+        shard.shares.usesThreads = false
+        shard.delays.now = { [unowned cluster] in 1_000_000 + Int64(cluster.now / 1_000) }
+        // One letter of a share group, and one that is held.
+        let replica = try #require(partition.replica)
+        let runs = [ShareRun(first: 0, last: 0, deliveries: 1, state: .dead(.rejected))]
+        _ = replica.write(ShareNote(group: "g", content: .change(runs))) { _ in }
+        var bytes: [UInt8] = []
+        StoredMessage.append(Record(key: nil, value: [1]), to: &bytes)
+        partition.propose([.add(.dead, due: 0, name: "", length: bytes.count)], bytes) { _ in }
+        replica.storage.disk.isShort = true
+        cluster.touch(host)
+        cluster.until(3_000_000, "the commit") { partition.delays?.held.count(.dead) == 1 }
+        _ = partition.leadShares()
+        cluster.pass(3_000_000)
+        #expect(letterCount() == 0)
+        replica.storage.disk.isShort = false
+        cluster.until(20_000_000, "both are done") {
+            partition.delays?.held.count(.dead) == 0 && partition.shares.groups["g"]?.start == 1
+        }
+        #expect(letterCount() == 2)
+        #expect(cluster.violation == nil)
     }
 
     @Test func `no half message is decided while the topic's settings are not known`() throws {
