@@ -107,7 +107,8 @@ final class Reassigner {
             isSettled: work.settled == replica.configuration,
             mark: work.mark,
             progress: { replica.progress(of: $0) },
-            isAt: { [shard] in shard.shared.metadata.isAt($0) }
+            isAt: { [shard] in shard.shared.metadata.isAt($0) },
+            hasRoom: { replica.hasRoom(on: $0) }
         )
         if work.members != view.members {
             work.members = view.members

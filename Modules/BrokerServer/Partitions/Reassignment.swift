@@ -23,6 +23,8 @@ struct ReassigningGroup {
     var progress: (NodeID) -> (match: LogIndex, isActive: Bool)?
     /// Whether a replica's broker runs and has its data directory.
     var isAt: (ReplicaInfo) -> Bool
+    /// Whether a member's disk has room for clients' records.
+    var hasRoom: (NodeID) -> Bool
 
     /// What the next change of members depends on.
     var membership: MembershipView {
@@ -93,7 +95,8 @@ extension ReassignmentStep {
         let notStarted = info.desired.filter { !$0.isStarted }
         let leaving = (members.voters + members.learners).filter { !target.contains($0) }
         return MembershipTarget(
-            voters: target,
+            // Their order says who is to lead, and a full disk would not be given the leadership.
+            voters: target.filter(group.hasRoom) + target.filter { !group.hasRoom($0) },
             exchanges: [
                 .init(joining: target.filter { !members.voters.contains($0) }, leaving: leaving)
             ],

@@ -31,7 +31,8 @@ private struct Case {
             progress: { node in
                 (behind.contains(node) ? 99 : 100, !inactive.contains(node))
             },
-            isAt: { !inactive.contains($0.node) }
+            isAt: { !inactive.contains($0.node) },
+            hasRoom: { _ in true }
         )
     }
 
@@ -185,6 +186,14 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         // All others are new: only then has the old one gone.
         let whole = try Case(own: n1, voters: [n1, n4], target: [n4])
         #expect(whole.step == .transfer(n4))
+    }
+
+    @Test func `a leader that has to go hands over to a full disk only if all are full`() throws {
+        var one = try Case(own: n1, voters: [n1, n2, n3, n4], target: [n2, n3, n4])
+        one.view.hasRoom = { $0 != n2 }
+        #expect(one.step == .transfer(n3))
+        one.view.hasRoom = { $0 == n1 }
+        #expect(one.step == .transfer(n2))
     }
 
     @Test func `a joint configuration is left before anything else`() throws {
