@@ -19,8 +19,8 @@ final class Reassigner {
         var isChanging = false
         /// The members under which an entry was proposed that is committed.
         var settled: ConfState?
-        /// Whether a learner is being filled.
-        var isFilling = false
+        /// Nil unless a learner is being filled.
+        var place: FillingPlace?
         /// The members at the last look, and the tick before which leadership is not handed over.
         var members = ConfState()
         var mayTransfer: UInt64 = 0
@@ -93,7 +93,7 @@ final class Reassigner {
     private func go(on group: RaftGroupID) {
         guard let partition = shard.table.partition(of: group), partition.isConfirmedLeader,
             let replica = partition.replica,
-            let info = shard.info(of: group), info.reassignment != nil
+            let info = shard.info(of: group), let target = info.reassignment?.target
         else {
             works[group] = nil
             return
@@ -116,11 +116,14 @@ final class Reassigner {
         }
         if ReassignmentStep.isNews(info, view) { report(info, view, &work) }
         guard let step = ReassignmentStep.next(for: info, in: view) else { return }
-        let begins = step.beginsFilling
-        let fillingMax = Self.fillingMax / shard.others.map.count
-        if begins, !work.isFilling, works.values.count(where: \.isFilling) >= fillingMax { return }
-        // One whose broker is away is filled when it is back, and holds nobody up until then.
-        work.isFilling = begins || step.filling.map { view.membership.isActive($0) } ?? false
+        if step.beginsFilling, work.place != .common {
+            // All that are missing: once the first is added, the others follow without asking.
+            let missing = target.filter { !view.membership.all.contains($0) }
+            let countMax = Self.fillingMax / shard.others.map.count
+            let taken = works.values.lazy.map { $0.place }
+            guard FillingPlace.admits(missing, beside: taken, countMax: countMax) else { return }
+        }
+        work.place = step.place(in: view)
         if step != work.logged { BrokerLogLines.reassignment(step, of: partition, shard.logger) }
         work.logged = step
         guard !work.isChanging else { return }

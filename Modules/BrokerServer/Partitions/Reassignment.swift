@@ -32,6 +32,26 @@ struct ReassigningGroup {
     }
 }
 
+/// What a group takes while it fills a learner; there are only a few places of each kind.
+enum FillingPlace: Equatable {
+    /// One of those that all learners share.
+    case common
+    /// The learner's disk is full. It holds up only further learners on the same broker, which
+    /// would be sent entries in vain, too.
+    case withoutRoom(on: BrokerID)
+
+    /// Whether a group may begin to add its learners while these places are taken.
+    static func admits(
+        _ learners: [NodeID],
+        beside taken: some Collection<FillingPlace?>,
+        countMax: Int
+    ) -> Bool {
+        let needed =
+            learners.map { FillingPlace.withoutRoom(on: $0.broker) } + [FillingPlace.common]
+        return needed.allSatisfy { place in taken.count(where: { $0 == place }) < countMax }
+    }
+}
+
 /// What the leader of a partition does next so that its members become those the metadata want.
 ///
 /// The steps follow from the group and the metadata alone, so that a new leader simply goes on.
@@ -57,10 +77,15 @@ extension ReassignmentStep {
         return changes.contains { $0.type == .addLearnerNode }
     }
 
-    /// The learner that is being filled.
-    var filling: NodeID? {
-        guard case .wait(.catchingUp(let node)) = self else { return nil }
-        return node
+    /// The place that a group takes with this step; nil if it fills no learner.
+    ///
+    /// One whose broker is away is filled when it is back, and holds nobody up until then.
+    func place(in group: ReassigningGroup) -> FillingPlace? {
+        if beginsFilling { return .common }
+        guard case .wait(.catchingUp(let node)) = self, group.membership.isActive(node) else {
+            return nil
+        }
+        return group.hasRoom(node) ? .common : .withoutRoom(on: node.broker)
     }
 
     /// The next step towards the target of a partition; nil if it has none.

@@ -131,6 +131,21 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         #expect(one.step == .wait(.notStarted(n4)))
     }
 
+    @Test func `a learner on a full disk holds up only those for the same broker`() throws {
+        var one = try Case(own: n1, voters: [n1], learners: [n4], target: [n1, n4], behind: [n4])
+        let groups = [[n5], [node(4, 2)], [n5, node(4, 2)]]
+        func admitted() -> [[NodeID]] {
+            let taken = [one.step?.place(in: one.view)]
+            return groups.filter { FillingPlace.admits($0, beside: taken, countMax: 1) }
+        }
+        #expect(admitted().isEmpty)
+        one.view.hasRoom = { $0 != n4 }
+        #expect(admitted() == [[n5]])
+        // Its broker is away.
+        one.view.progress = { _ in (99, false) }
+        #expect(admitted() == groups)
+    }
+
     @Test func `votes are exchanged at once when all have caught up`() throws {
         let behind = try Case(
             own: n1,
