@@ -136,8 +136,12 @@ public final class ActivatorDaemon: Sendable {
             options: try settings.clientOptions()
         )
         let (events, input) = AsyncStream.makeStream(of: ShareEvent.self)
-        let consumer = await ShareConsumer(client, group: settings.group, topics: [settings.topic])
-        {
+        let consumer = await ShareConsumer(
+            client,
+            group: settings.group,
+            topics: [settings.topic],
+            limits: settings.recordLimits
+        ) {
             input.yield($0)
         }
         let runs = MessageRuns(

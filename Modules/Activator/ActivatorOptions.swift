@@ -12,6 +12,16 @@ extension ActivatorSettings {
     /// Where the daemon's unit makes its folder.
     var files: MessageFiles { MessageFiles(folder: "/run/martlet-activatord/\(name)") }
 
+    /// A message that is larger than these limits is rejected without being read.
+    var recordLimits: RecordLimits {
+        var limits = RecordLimits()
+        limits.valueBytesMax = valueBytesMax
+        limits.headersMax = MessageEnvironment.headersMax
+        // Far more than fits into an environment, because a repeated header counts only once there.
+        limits.keyAndHeadersBytesMax = 1 << 20
+        return limits
+    }
+
     /// Who the daemon is.
     var introduction: String {
         "messages of \(topic) start \(template), \(maxConcurrent) at a time, in group \(group)"

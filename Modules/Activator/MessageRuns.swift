@@ -129,11 +129,10 @@ actor MessageRuns {
         unit: String
     ) async -> (Verdict, how: String) {
         guard runs[message.ticket]?.isStopped == false else { return (.released, "not started") }
-        let value = message.record.value ?? []
-        guard value.count <= settings.valueBytesMax else {
-            return (.rejected, "its value has \(value.count) bytes, more than value_bytes_max")
+        if case .value(let bytes) = message.excess {
+            return (.rejected, "its value has \(bytes) bytes, more than value_bytes_max")
         }
-        guard let environment = MessageEnvironment.file(of: message) else {
+        guard message.excess == nil, let environment = MessageEnvironment.file(of: message) else {
             return (.rejected, "its key and headers are too large for an environment")
         }
         runs[message.ticket]?.isRunning = true
@@ -144,7 +143,7 @@ actor MessageRuns {
             counts.change { $0.running -= 1 }
         }
         do {
-            try files.write(instance, value: value, environment: environment)
+            try files.write(instance, value: message.record.value ?? [], environment: environment)
             let end = try await units.run(unit)
             let verdict = Verdict(end)
             // How a unit fails that we have stopped says nothing about its message.

@@ -112,36 +112,41 @@ public struct FetchedBatch: Sendable {
         _ body: (FetchedRecord) -> Void
     ) throws(KafkaClientError) -> Bool {
         guard hasRecords else { return true }
+        guard let plain = try decompressed(bytesMax: bytesMax) else { return false }
+        var iterator = RecordIterator(plain, count: header.recordCount)
+        while let record = iterator.next() {
+            let found = fetched(record)
+            if found.offset >= start { body(found) }
+        }
+        guard !iterator.isDamaged else { throw bad("its records end early") }
+        return true
+    }
+
+    /// The bytes of its records; nil if they are more than `bytesMax`.
+    func decompressed(bytesMax: Int) throws(KafkaClientError) -> [UInt8]? {
         guard let codec = CompressionCodec(rawValue: header.attributes.codec) else {
             throw bad("codec \(header.attributes.codec) is unknown")
         }
         try verifyChecksum()
         let packed = bytes.withUnsafeReadableBytes { Array($0[RecordBatchHeader.size...]) }
-        let plain: [UInt8]
         do {
-            plain = try codec.decompress(packed, limit: bytesMax)
+            return try codec.decompress(packed, limit: bytesMax)
         } catch {
-            if case .tooLarge = error { return false }
+            if case .tooLarge = error { return nil }
             throw bad("\(error)")
         }
-        var iterator = RecordIterator(plain, count: header.recordCount)
-        while let record = iterator.next() {
-            let offset = header.baseOffset.rawValue &+ Int64(record.offsetDelta)
-            guard offset >= start else { continue }
-            let isBrokersTime = header.attributes.contains(.logAppendTime)
-            body(
-                FetchedRecord(
-                    offset: offset,
-                    timestamp: isBrokersTime
-                        ? header.maxTimestamp : header.baseTimestamp &+ record.timestampDelta,
-                    key: record.key,
-                    value: record.value,
-                    headers: record.headers
-                )
-            )
-        }
-        guard !iterator.isDamaged else { throw bad("its records end early") }
-        return true
+    }
+
+    /// Gives one of its records its offset and its time.
+    func fetched(_ record: Record) -> FetchedRecord {
+        FetchedRecord(
+            offset: header.baseOffset.rawValue &+ Int64(record.offsetDelta),
+            timestamp: header.attributes.contains(.logAppendTime)
+                ? header.maxTimestamp : header.baseTimestamp &+ record.timestampDelta,
+            key: record.key,
+            value: record.value,
+            headers: record.headers
+        )
     }
 
     /// What is wrong with the records of a whole batch, whose checksum is known to be right; nil if
@@ -181,7 +186,8 @@ public struct FetchedBatch: Sendable {
         guard checksum == header.crc else { throw bad("its checksum is wrong") }
     }
 
-    private func bad(_ reason: String) -> KafkaClientError {
+    /// The error for a flaw of this batch.
+    func bad(_ reason: String) -> KafkaClientError {
         .badRecords("\(partition) at offset \(header.baseOffset): \(reason)")
     }
 

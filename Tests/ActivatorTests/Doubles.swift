@@ -13,7 +13,8 @@ func message(
     ticket: UInt64? = nil,
     key: [UInt8]? = nil,
     value: [UInt8]? = [],
-    headers: [Record.Header] = []
+    headers: [Record.Header] = [],
+    excess: RecordLimits.Excess? = nil
 ) -> SharedRecord {
     SharedRecord(
         ticket: ticket ?? UInt64(offset),
@@ -25,7 +26,8 @@ func message(
             value: value,
             headers: headers
         ),
-        deliveryCount: 2
+        deliveryCount: 2,
+        excess: excess
     )
 }
 

@@ -1,3 +1,4 @@
+import KafkaClient
 import RecordBatch
 import Settings
 import Testing
@@ -38,6 +39,11 @@ import Testing
         #expect(lines([("a", Array(repeating: 0x61, count: 60_000))]) != nil)
         #expect(lines([("a", Array(repeating: 0x24, count: 60_000))]) == nil)
         #expect(lines((0...MessageEnvironment.headersMax).map { ("\($0)", nil) }) == nil)
+    }
+
+    @Test func `the consumer is told which messages are not worth reading`() throws {
+        let limits = try settings("topic: t\nbootstrap: a:1\nvalue_bytes_max: 10").recordLimits
+        #expect(limits.valueBytesMax == 10 && limits.headersMax == 500)
     }
 
     @Test func `the file's name says which template is started`() throws {

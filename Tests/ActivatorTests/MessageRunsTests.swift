@@ -20,7 +20,7 @@ import Testing
 
     private func start(in folder: String? = nil, pause: Duration = .zero) throws -> MessageRuns {
         MessageRuns(
-            try settings("topic: jobs\nbootstrap: a:1\nmax_concurrent: 3\nvalue_bytes_max: 10"),
+            try settings("topic: jobs\nbootstrap: a:1\nmax_concurrent: 3"),
             source: world,
             units: world,
             files: MessageFiles(folder: folder ?? self.folder),
@@ -75,10 +75,12 @@ import Testing
         #expect(log.texts.contains("job@jobs-0-3.service: rejected: exit status 1"))
     }
 
-    @Test func `a value that is too large is rejected without a unit`() async throws {
-        await (try start()).take(.records([message(1, value: Array(0...10))]))
-        try await world.wait { $0.requested == 4 }
-        #expect(outcomes == [1: .reject] && world.state.withLock { $0.started.isEmpty })
+    @Test func `a message that is too large is rejected without a unit`() async throws {
+        let messages = [message(1, excess: .value(bytes: 11)), message(2, excess: .keyAndHeaders)]
+        await (try start()).take(.records(messages))
+        try await world.wait { $0.requested == 5 }
+        #expect(outcomes == [1: .reject, 2: .reject])
+        #expect(world.state.withLock { $0.started.isEmpty })
     }
 
     @Test func `a lost lock stops the unit, and the next delivery waits for its end`() async throws

@@ -16,7 +16,9 @@ import Testing
         var events: AsyncStream<ShareEvent>.Iterator
         var broker: FakeBroker { brokers[0] }
 
-        init(records: [Int], lockMs: Int32 = 60_000) async throws {
+        init(records: [Int], lockMs: Int32 = 60_000, limits: RecordLimits = RecordLimits())
+            async throws
+        {
             let (first, client) = try await ClusterClientTests.setUp(partitions: records.count)
             brokers = [first, try await FakeBroker.start(id: 1, joining: first)]
             self.client = client
@@ -30,7 +32,7 @@ import Testing
             }
             let (stream, input) = AsyncStream.makeStream(of: ShareEvent.self)
             events = stream.makeAsyncIterator()
-            consumer = await ShareConsumer(client, group: "g", topics: ["orders"]) {
+            consumer = await ShareConsumer(client, group: "g", topics: ["orders"], limits: limits) {
                 input.yield($0)
             }
         }
@@ -158,6 +160,67 @@ import Testing
         while let event = await scene.events.next(), event != .trouble(refusal, isLasting: true) {}
         #expect(await scene.take(1).count == 1)
         await scene.end()
+    }
+
+    @Test func `a record beyond the limits is held like any other`() async throws {
+        var limits = RecordLimits()
+        limits.valueBytesMax = 0
+        var scene = try await Scene(records: [1], limits: limits)
+        let records = await scene.take(1)
+        #expect(records.map(\.excess) == [.value(bytes: 1)])
+        try await scene.consumer.acknowledge(records.map(\.ticket), as: .reject)
+        #expect(await scene.broker.with { $0.share.records[0] } == [0: .done(type: 3)])
+        await scene.end()
+    }
+
+    /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
+    @Test func `the content of a record beyond the limits is not read`() throws {
+        let header = Record.Header(key: [1], value: nil)
+        let long = [UInt8](repeating: 7, count: 200)
+        var builder = RecordBatchBuilder()
+        builder.append(key: nil, value: [0], timestamp: 10)
+        builder.append(key: [1], value: long, headers: [header, header], timestamp: 11)
+        builder.append(key: nil, value: long + [7], timestamp: 12)
+        builder.append(key: nil, value: nil, headers: [header, header, header], timestamp: 13)
+        builder.append(key: long, value: [4], timestamp: 14)
+        builder.append(key: nil, value: [5], headers: [.init(key: [], value: long)], timestamp: 15)
+        builder.append(key: nil, value: [6], timestamp: 16)
+        var limits = RecordLimits()
+        (limits.valueBytesMax, limits.keyAndHeadersBytesMax, limits.headersMax) = (200, 100, 2)
+        var acquired = AcquiredRecords(limits: limits)
+        var range = AcquiredRecords.Range()
+        (range.firstOffset, range.lastOffset) = (1, 5)
+
+        let bytes = ByteBuffer(bytes: builder.build())
+        let found = try acquired.pick([range], from: bytes, of: .init("t", 0))
+
+        let excesses: [RecordLimits.Excess?] = [
+            nil, .value(bytes: 201), .keyAndHeaders, .keyAndHeaders, .keyAndHeaders,
+        ]
+        #expect(found.records.map(\.excess) == excesses)
+        #expect(found.gaps.isEmpty)
+        let whole = FetchedRecord(
+            offset: 1,
+            timestamp: 11,
+            key: [1],
+            value: long,
+            headers: [header, header]
+        )
+        let empty = (Int64(2)...5).map {
+            FetchedRecord(offset: $0, timestamp: $0 + 10, key: nil, value: nil, headers: [])
+        }
+        #expect(found.records.map(\.record) == [whole] + empty)
+    }
+
+    @Test func `bytes behind the last record do no harm`() throws {
+        var builder = RecordBatchBuilder()
+        builder.append(key: nil, value: [1], timestamp: 1)
+        let bytes = builder.build(codec: 0) { (records: [UInt8]) -> [UInt8] in records + [0] }
+        var acquired = AcquiredRecords()
+        var range = AcquiredRecords.Range()
+        (range.firstOffset, range.lastOffset) = (0, 0)
+        let found = try acquired.pick([range], from: ByteBuffer(bytes: bytes), of: .init("t", 0))
+        #expect(found.records.map(\.record.value) == [[1]])
     }
 
     @Test func `acquired offsets without a record are gaps, and nonsense is refused`() throws {

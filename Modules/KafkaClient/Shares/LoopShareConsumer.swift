@@ -33,7 +33,7 @@ final class LoopShareConsumer {
     private let member: ShareMembership
     private let topics: [String]
     private var sessions: [Address: ShareSession] = [:]
-    private var acquired = AcquiredRecords()
+    private var acquired: AcquiredRecords
     private var lastTicket: UInt64 = 0
     /// How many records the user wants that no fetch has asked for.
     private var wanted = 0
@@ -55,10 +55,12 @@ final class LoopShareConsumer {
         _ core: ClientCore,
         group: String,
         topics: [String],
+        limits: RecordLimits,
         handler: @escaping (ShareEvent) -> Void
     ) {
         (self.core, self.topics, self.handler) = (core, topics, handler)
         member = ShareMembership(core, group: group, topics: topics)
+        acquired = AcquiredRecords(limits: limits)
     }
 
     func start() {
@@ -287,7 +289,7 @@ final class LoopShareConsumer {
                     deadline: end
                 )
         }
-        return found.records.map { record, deliveryCount in
+        return found.records.map { record, deliveryCount, excess in
             let place = Place(partition: partition, offset: record.offset)
             forget(place)
             lastTicket += 1
@@ -297,7 +299,8 @@ final class LoopShareConsumer {
                 ticket: lastTicket,
                 partition: name,
                 record: record,
-                deliveryCount: deliveryCount
+                deliveryCount: deliveryCount,
+                excess: excess
             )
         }
     }

@@ -10,6 +10,8 @@ public struct SharedRecord: Equatable, Sendable {
     public let record: FetchedRecord
     /// How often it has been delivered, this time included.
     public let deliveryCount: Int16
+    /// What is too large for the member's limits; if set, `record` has no key, value or headers.
+    public internal(set) var excess: RecordLimits.Excess?
 }
 
 /// What becomes of a record that a member holds, with Kafka's numbers.
@@ -45,17 +47,25 @@ public final class ShareConsumer: Sendable {
 
     /// Joins a group.
     ///
+    /// - Parameter limits: a larger record comes without its content.
     /// - Parameter handler: called on the client's event loop, which it must not hold up: locks
     ///   are renewed there.
     public init(
         _ client: ClusterClient,
         group: String,
         topics: [String],
+        limits: RecordLimits = RecordLimits(),
         handler: @escaping @Sendable (ShareEvent) -> Void
     ) async {
         self.client = client
         consumer = await client.onLoop { core, done in
-            let consumer = LoopShareConsumer(core, group: group, topics: topics, handler: handler)
+            let consumer = LoopShareConsumer(
+                core,
+                group: group,
+                topics: topics,
+                limits: limits,
+                handler: handler
+            )
             consumer.start()
             done(NIOLoopBound(consumer, eventLoop: core.loop))
         }
