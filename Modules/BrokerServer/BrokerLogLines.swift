@@ -331,7 +331,7 @@ enum BrokerLogLines {
 
     static func transactionsRefused(_ peer: String, _ unlogged: Int, _ logger: Logger) {
         logger.warning(
-            "Refused client \(peer): \(Transactions.refusal)\(more(unlogged))",
+            "Refused client \(peer): \(TransactionRefusals.notServed)\(more(unlogged))",
             metadata: ["MARTLET_PEER": "\(peer)"]
         )
     }

@@ -158,7 +158,7 @@ extension ClassicGroup {
             answerSync(member, SyncAnswer(error: .rebalanceInProgress))
             members[member].sync = ticket
             members[member].hasSynced = true
-            if leader == request.memberID { share(request) }
+            if leader == request.memberID { storeAssignments(request) }
         case .stable:
             members[member].hasSynced = true
             actions.append(.answerSync(ticket, syncAnswer(for: member)))
@@ -184,15 +184,15 @@ extension ClassicGroup {
     }
 
     /// Stores the assignments of the group's leader; members get them only when they are committed.
-    private mutating func share(_ request: SyncRequest) {
+    private mutating func storeAssignments(_ request: SyncRequest) {
         let isStoring = storing.contains { $0.purpose == .assignment(generation: generation) }
         guard !isStoring else { return }
-        let shares = Dictionary(
+        let assignments = Dictionary(
             request.assignments.map { ($0.memberID, $0.assignment) },
             uniquingKeysWith: { $1 }
         )
         for member in members.indices {
-            members[member].assignment = shares[members[member].id] ?? []
+            members[member].assignment = assignments[members[member].id] ?? []
         }
         guard members.reduce(0, { $0 + $1.byteCount }) <= settings.groupBytesMax else {
             return resetAssignments(.unknownServerError)

@@ -66,7 +66,7 @@ enum ConsumerGroupHandlers {
             } else if !request.allows(.read, .group(body.groupId)) {
                 .groupAuthorizationFailed
             } else if broker.metadata.featureLevel < FeatureLevel.transactions {
-                Transactions.error
+                TransactionRefusals.error
             } else {
                 nil
             }

@@ -34,8 +34,8 @@ enum FindCoordinatorHandler {
                 return refuse(.coordinatorNotAvailable, "this broker has not joined a cluster yet")
             }
             broker.refuseTransactions(of: request.connection)
-            let error = Transactions.searchError(for: request.connection.softwareName)
-            return refuse(error, Transactions.refusal)
+            let error = TransactionRefusals.searchError(for: request.connection.softwareName)
+            return refuse(error, TransactionRefusals.notServed)
         }
         let topic = isGroup ? TopicName.consumerOffsets : .transactionState
         let brokers = request.brokers(of: broker)

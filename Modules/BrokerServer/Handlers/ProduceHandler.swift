@@ -19,7 +19,11 @@ enum ProduceHandler {
         }
         if let id = produces.transactionalID(of: number) {
             guard broker.servesTransactions else {
-                return produces.failAll(number, Transactions.error, Transactions.refusal)
+                return produces.failAll(
+                    number,
+                    TransactionRefusals.error,
+                    TransactionRefusals.notServed
+                )
             }
             guard request.allows(.write, .transactionalID(id)) else {
                 return produces.failAll(number, .transactionalIDAuthorizationFailed)
@@ -146,7 +150,9 @@ private struct PartitionProduce {
         let bytesMax = partition.messageBytesMax
         let transactionRefusal =
             produces.hasTransaction(part)
-            ? nil : broker.servesTransactions ? Transactions.missingID : Transactions.refusal
+            ? nil
+            : broker.servesTransactions
+                ? TransactionRefusals.missingID : TransactionRefusals.notServed
         let result = ProduceValidation.check(
             records,
             bytesMax: bytesMax,

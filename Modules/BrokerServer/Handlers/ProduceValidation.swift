@@ -24,7 +24,7 @@ enum ProduceValidation {
         _ records: ByteBuffer,
         bytesMax: Int,
         version: Int16,
-        transactionRefusal: String? = Transactions.refusal
+        transactionRefusal: String? = TransactionRefusals.notServed
     ) -> Result {
         guard records.readableBytes <= bytesMax else {
             return .invalid(
@@ -37,7 +37,7 @@ enum ProduceValidation {
         case .success(let header):
             if header.attributes.contains(.transactional) {
                 if let transactionRefusal {
-                    return .invalid(Transactions.error, transactionRefusal)
+                    return .invalid(TransactionRefusals.error, transactionRefusal)
                 }
                 guard header.hasProducer else {
                     return .invalid(.invalidRecord, "a transaction's batch without a producer id")

@@ -207,7 +207,7 @@ enum TransactionHandlers {
         let mayEnd = request.allows(.alter, .cluster)
         for (place, (marker, topic, number)) in places.enumerated() {
             guard mayEnd, broker.servesTransactions else {
-                let error = mayEnd ? Transactions.error : .clusterAuthorizationFailed
+                let error = mayEnd ? TransactionRefusals.error : .clusterAuthorizationFailed
                 pending.settle(place, error)
                 continue
             }
@@ -293,7 +293,7 @@ extension Broker {
     ) {
         guard servesTransactions else {
             refuseTransactions(of: request.connection)
-            return completion(.refused(Transactions.error))
+            return completion(.refused(TransactionRefusals.error))
         }
         coordinate(asked, of: id, completion: completion)
     }

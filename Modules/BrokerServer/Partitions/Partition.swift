@@ -371,8 +371,8 @@ extension Partition: StateMachine {
             history: history,
             producers: producers
         )
-        if let groups { state.groups = groups.captureRecords() }
-        if let transactionalIDs { state.groups = transactionalIDs.captureRecords() }
+        if let groups { state.coordinatorRecords = groups.captureRecords() }
+        if let transactionalIDs { state.coordinatorRecords = transactionalIDs.captureRecords() }
         if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
         if let held = delays?.held, !held.isEmpty { state.sections[.delays] = { held.encoded() } }
         let captured = state
@@ -438,8 +438,8 @@ extension Partition: StateMachine {
         acceptedTarget = state.acceptedTarget
         history = state.history
         producers = state.producers
-        groups?.restore(state.groups())
-        transactionalIDs?.restore(state.groups())
+        groups?.restore(state.coordinatorRecords())
+        transactionalIDs?.restore(state.coordinatorRecords())
         retention.stateBytes = UInt64(snapshot.count)
         return true
     }

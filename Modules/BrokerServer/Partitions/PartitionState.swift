@@ -32,7 +32,7 @@ struct PartitionState: Sendable {
     var producers: ProducerState
     /// The records that say what groups or transactional ids have stored; made when the state is
     /// encoded.
-    var groups: @Sendable () -> [[UInt8]] = { [] }
+    var coordinatorRecords: @Sendable () -> [[UInt8]] = { [] }
     /// The sections that this partition has; made when the state is encoded.
     var sections: [Section: @Sendable () -> [UInt8]] = [:]
 
@@ -64,7 +64,7 @@ struct PartitionState: Sendable {
         producers.write(to: &buffer)
         if version >= Self.versionWithTransactions { producers.writeTransactions(to: &buffer) }
         if version >= Self.versionWithSections { writeSections(to: &buffer) }
-        for batch in groups() {
+        for batch in coordinatorRecords() {
             buffer.writeInteger(UInt32(batch.count))
             buffer.writeBytes(batch)
         }
@@ -147,7 +147,7 @@ struct PartitionState: Sendable {
         self.producers = producers
         self.sections = sections
         let read = batches
-        groups = { read }
+        coordinatorRecords = { read }
     }
 
     init(

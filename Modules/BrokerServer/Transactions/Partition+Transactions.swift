@@ -171,7 +171,7 @@ extension Partition {
             take(error, of: question.producerID, number)
         }
         guard let verifier = produces.shard.transactionVerifier else {
-            return answer(Transactions.error)
+            return answer(TransactionRefusals.error)
         }
         verifier.verify(
             question.transactionalID,

@@ -140,13 +140,13 @@ import Testing
             history: Self.history(segments: 4, bytes: 77),
             producers: producers
         )
-        state.groups = { [[1, 2, 3], []] }
+        state.coordinatorRecords = { [[1, 2, 3], []] }
         let bytes = state.encoded()
         let read = try #require(PartitionState(bytes, producersMax: 20_000))
         #expect(read.encoded() == bytes)
         #expect(read.history == state.history)
         #expect(read.producers.committed == producers.committed)
-        #expect(read.groups() == [[1, 2, 3], []])
+        #expect(read.coordinatorRecords() == [[1, 2, 3], []])
         for count in 0..<bytes.count {
             // Without the last batches the rest is whole.
             guard count != bytes.count - 4, count != bytes.count - 11 else { continue }

@@ -7,9 +7,9 @@ import Model
 ///
 /// The error must make the client give up at once. After most errors clients ask again, for a
 /// minute or for ever.
-enum Transactions {
+enum TransactionRefusals {
     /// What people read, in their client's exception or in the journal.
-    static let refusal = """
+    static let notServed = """
         transactions are not served until the whole cluster is upgraded to 0.8.0, see martlet \
         cluster upgrade; leave transactional.id out until then
         """
