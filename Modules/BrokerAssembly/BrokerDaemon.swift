@@ -143,9 +143,9 @@ public final class BrokerDaemon: Sendable {
     func logOptions(_ options: inout RaftLogOptions) {
         let count = settings.dataDirectories.count
         options.delaysSegments = true
-        // Two count for each partition that was written to since the last checkpoint. It may have a
-        // third for direct writes, and as many again while a checkpoint syncs those before. Most
-        // descriptors are for clients.
+        // Two files count for each partition that was written to since the last checkpoint. It may
+        // have a third for direct writes, and as many again while a checkpoint syncs older ones.
+        // Most descriptors are for clients.
         let filesMax = min(max(64, ProcessLimits.openFilesMax() / 12), 32 << 10)
         options.dirtyFilesMax = max(64, filesMax / count)
         options.openFilesMax = max(32, options.openFilesMax / count)

@@ -26,7 +26,7 @@ public final class Broker {
     let clients: ClientConnections
     /// The memory of `clients`: asked for several times with each request.
     let memory: ClientMemory
-    /// The watch of `clients`.
+    /// Looks after slow connections, and after those that wait for their next turn.
     let watch: ConnectionWatch
     /// How much clients may ask for.
     let quotas: ClientQuotas
@@ -52,7 +52,7 @@ public final class Broker {
     var nextGuest: UInt64 = 0
     /// What the controllers are to hear of the partitions here.
     let reports: ControllerReports
-    /// What has topics created.
+    /// Asks the controllers to create topics.
     let topicCreator: TopicCreator
     /// What numbers idempotent producers.
     let producerIDs: ProducerIDs
@@ -79,7 +79,7 @@ public final class Broker {
     private var listenerGaps = ListenerGaps()
     /// Keeps the history of this broker; only on the first shard, once it is started.
     var recorder: ActivityRecorder?
-    /// Lines about what clients ask for in vain.
+    /// Limits the log lines about refused requests.
     var clientLines = LineBudget<ApiKey>()
 
     /// Makes a broker without partitions; `recover` brings in those on disk.

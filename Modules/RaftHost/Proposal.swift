@@ -21,11 +21,11 @@ public enum ProposalOutcome: Equatable, Sendable {
     case notLeader(NodeID)
     /// Nothing was appended, because a limit is reached; trying again later may work.
     case refused(String)
-    /// It is committed, but fewer voters keep up than were to have it.
+    /// It is committed, but too few voters keep up for the copies that were asked for.
     case uncopied
 }
 
-/// What a state machine calls one of its proposals: two numbers that mean something to it alone.
+/// The name of a proposal: two numbers that only its state machine understands.
 public struct ProposalTicket: Hashable, Sendable {
     /// Where the state machine keeps what belongs to the proposal.
     public var place: UInt32

@@ -39,7 +39,7 @@ extension RaftManager {
     /// What came of the replay of a log.
     private struct Replayed {
         var applied: LogIndex
-        /// The changes of members on the way which the log's own record of them lacks.
+        /// The replayed changes of members that are newer than the members stored with the log.
         var changes: [Entry] = []
         var damaged: [DamagedEntry] = []
     }
@@ -156,7 +156,7 @@ extension RaftManager {
         config.preVote = true
         config.disableProposalForwarding = true
         config.stepDownOnRemoval = true
-        // Followers of partitions serve nothing by themselves; controllers do.
+        // Followers of partitions hear of a commit with the next message; controllers at once.
         config.sendsCommitAtOnce = !stateMachine.keepsRecords
         config.sendsEveryHeartbeat = false
         // Under load, entries are under way for longer than a tick.

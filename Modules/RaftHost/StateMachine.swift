@@ -45,8 +45,8 @@ public protocol StateMachine: AnyObject {
     /// Takes a committed entry that is stable on this replica.
     func apply(_ row: EntryRow, _ payload: Payload)
 
-    /// Learns how a proposal ended that it has made by this ticket; called once for each, perhaps
-    /// before `propose` returns.
+    /// Learns how the proposal with this ticket has ended; called once for each, perhaps before
+    /// `propose` returns.
     func proposalEnded(_ ticket: ProposalTicket, _ outcome: ProposalOutcome)
 
     /// Learns of a change of role, term or leader, or that the leader is confirmed.
@@ -109,7 +109,7 @@ extension StateMachine {
     /// Whatever cleaning has removed may come back.
     public var cleanedEndNeeded: Offset { 0 }
 
-    /// Whoever proposes without tickets waits for none.
+    /// A state machine that uses no tickets has nothing to do.
     public func proposalEnded(_ ticket: ProposalTicket, _ outcome: ProposalOutcome) {}
 
     /// Nobody asks for it.
@@ -128,7 +128,7 @@ extension StateMachine {
     /// Nothing to do.
     public func savedState(bytes: Int) {}
 
-    /// Whatever came after it was judged by what it said.
+    /// The state cannot do without an entry: later ones depend on it.
     public func lost(_ row: EntryRow) -> Bool { false }
 
     /// Nothing to do.
@@ -143,7 +143,7 @@ public struct Leadership: Equatable, Sendable {
     public var term: Term
     /// The leader of that term, or `.none` while unknown.
     public var leader: NodeID
-    /// Whether this replica leads and an entry of its own term is committed.
+    /// Whether this replica leads and an entry of its own term is committed and applied.
     ///
     /// Only then does it know every offset that a former leader acknowledged.
     public var isConfirmed: Bool

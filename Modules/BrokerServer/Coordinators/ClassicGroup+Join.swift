@@ -247,7 +247,7 @@ extension ClassicGroup {
             if request.understandsSkip {
                 answer.skipsAssignment = oldLeader == old.id
             } else {
-                // An old client that sees itself as leader would share out partitions; seeing the
+                // An old client that sees itself as leader would assign partitions; seeing the
                 // former leader's id it waits for its assignment, which is unchanged.
                 answer.leader = oldLeader ?? ""
                 answer.members = []

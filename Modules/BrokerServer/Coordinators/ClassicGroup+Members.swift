@@ -59,8 +59,8 @@ extension ClassicGroup {
 
     /// Says whether a commit may be written, and counts it as a sign of life.
     ///
-    /// As in Kafka, a transaction may commit between join and sync, where clients would not try
-    /// again; and old ones do not name the member for which they do it.
+    /// As in Kafka, a transaction may commit between join and sync: its client would not try
+    /// again. Old transactional clients do not name the member for which they commit.
     mutating func mayCommit(
         _ memberID: String,
         instanceID: String?,

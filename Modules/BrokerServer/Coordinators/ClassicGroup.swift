@@ -14,9 +14,9 @@ struct ClassicGroup: Sendable {
         case empty = "Empty"
         /// Waiting for every member to join the next generation.
         case preparingRebalance = "PreparingRebalance"
-        /// Waiting for the leader to share out the partitions.
+        /// Waiting for the leader to assign the partitions.
         case completingRebalance = "CompletingRebalance"
-        /// Every member can have its share.
+        /// Every member can get its assignment.
         case stable = "Stable"
         /// No longer kept here.
         case dead = "Dead"
@@ -42,7 +42,7 @@ struct ClassicGroup: Sendable {
     var generation: Int32 = 0
     var protocolType: String?
     var protocolName: String?
-    /// The member that shares out the partitions.
+    /// The member that assigns the partitions.
     var leader: String?
     var members: [ClassicGroupMember] = []
     var pending: [PendingMember] = []

@@ -46,7 +46,7 @@ struct SyncRequest: Sendable {
     var generation: Int32
     var protocolType: String?
     var protocolName: String?
-    /// From the leader: each member's share.
+    /// From the leader: each member's assignment.
     var assignments: [(memberID: String, assignment: [UInt8])]
 }
 

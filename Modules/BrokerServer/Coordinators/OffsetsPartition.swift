@@ -171,7 +171,7 @@ extension OffsetsPartition {
 
     /// Whether a classic group may be converted now; a large one only once in ten seconds.
     ///
-    /// It takes long, and if it comes to nothing, a short request could ask for it again at once.
+    /// That takes long, and if it fails, a short request could ask for it again at once.
     func mayConvert(_ classic: ClassicGroup, at now: NIODeadline) -> Bool {
         guard now >= classic.nextConversion else { return false }
         if classic.liveBytes > 64 << 10 { groups[classic.id]?.nextConversion = now + .seconds(10) }
@@ -384,7 +384,7 @@ extension OffsetsPartition {
     /// Forgets a group whose record is about to be deleted.
     func forget(_ id: String) { groups[id] = nil }
 
-    /// Why a commit may not be written; it counts as a sign of life of the member.
+    /// Why a commit may not be written; the commit counts as a sign of life of the member.
     func refusal(of committer: Committer, in id: String, _ offsets: [OffsetToCommit] = [])
         -> KafkaError?
     {
@@ -403,7 +403,7 @@ extension OffsetsPartition {
             )
         }
         if committer.generation >= 0 {
-            // A group that has offsets only never had members.
+            // A group with nothing but offsets has never had members.
             if store.groups[id] != nil { return .unknownMemberID }
             return committer.understandsMissingGroup ? .groupIDNotFound : .illegalGeneration
         }

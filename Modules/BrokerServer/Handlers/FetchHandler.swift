@@ -127,7 +127,7 @@ struct FetchItem: Sendable {
     var divergence: EpochEnd?
     /// The replica that the client is to ask instead, since it is in the same rack.
     var nearer: BrokerID?
-    /// Whether that replica has not served the client, which is not to ask it again.
+    /// Whether the client came back from that replica without records; the leader serves it then.
     var staysHere = false
     /// Batches from the log's tail.
     var batches: [BatchPayload] = []
@@ -141,7 +141,7 @@ struct FetchItem: Sendable {
     var logStartOffset: Int64 = -1
     /// The offset up to which all transactions have ended, when it was answered; or -1.
     var lastStableOffset: Int64 = -1
-    /// The aborted transactions among what was found, for who reads only what is committed.
+    /// The aborted transactions among what was found, for a client with `read_committed`.
     var aborted: [AbortedTransaction] = []
 
     init(_ topic: FetchedTopic, _ wanted: FetchRequest.FetchTopic.FetchPartition) {
@@ -157,7 +157,7 @@ struct FetchItem: Sendable {
         batches.reduce(records?.readableBytes ?? 0) { $0 + $1.count }
     }
 
-    /// Whether the client must hear something else than records, for which nobody waits.
+    /// Whether there is an error or other news that the client must hear at once.
     var hasNews: Bool { error != .none || divergence != nil || nearer != nil }
 
     /// The offset after the last record that was found; nil if none was.
@@ -210,7 +210,7 @@ struct FetchLimits: Sendable {
     let listener: String
     var bytesMin: Int
     var bytesMax: Int
-    /// While all clients together hold more than this, another shard looks for nothing.
+    /// While all clients together hold more bytes than this, a spread fetch gets no records.
     var heldMax = Int.max
     let deadline: NIODeadline
 

@@ -16,7 +16,7 @@ struct FetchResponseWriter {
     /// The current leaders of partitions that the client asked the wrong broker for.
     private var leaders = CurrentLeaders()
 
-    /// Batches below this size are copied: a copy is cheaper than two more pieces to send.
+    /// Batches up to this size are copied: a copy is cheaper than two more pieces to send.
     private static let copyBytesMax = 8 << 10
 
     /// Answers with what was found; of a session's partitions only with what is new.

@@ -27,7 +27,7 @@ struct ForwardedProduce: Sendable {
     let group: RaftGroupID
     /// What came for the partition.
     let records: ByteBuffer?
-    /// Of the request.
+    /// The API version of the request.
     let version: Int16
     /// Whose transaction the batch belongs to; nil if to none.
     let transactionalID: String?
@@ -109,7 +109,7 @@ extension ProduceTable {
 
     /// Counts memory that a recompressed batch takes, or gives it back.
     ///
-    /// What another shard's client has sent counts as held by all clients, and by none of them.
+    /// A batch from another shard counts only in the total of all clients, not for its connection.
     static func reserve(_ bytes: Int, of connection: KafkaConnection?, _ shard: Shard) {
         guard let connection else {
             shard.shared.limits.clientBytes.wrappingAdd(bytes, ordering: .relaxed)
@@ -129,7 +129,7 @@ extension ProduceTable {
     private static let uncountedMax = 4 << 10
 
     /// Counts the memory of a request's partitions as its client's, if there are many: one without
-    /// records takes a few bytes there, and far more here.
+    /// records takes a few bytes in the request, and far more in this table.
     func countParts(of number: Int) {
         let bytes = requests[number].partBytes
         guard bytes > Self.uncountedMax, let request = requests[number].request else { return }

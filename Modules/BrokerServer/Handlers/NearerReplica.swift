@@ -10,7 +10,7 @@ struct FollowerCopy: Equatable {
     /// The offset after the last record that it is known to have.
     let end: Offset
 
-    /// The one that a client of a rack reads from, beginning with an offset: the furthest one.
+    /// Of the followers in a rack that have reached an offset, the one with the longest log.
     static func nearest(_ copies: [FollowerCopy], to rack: String, from offset: Offset) -> BrokerID?
     {
         let near = copies.filter { $0.rack == rack && $0.end >= offset }
@@ -22,7 +22,7 @@ extension Broker {
     /// The follower that a client reads from because both are in one rack (KIP-392).
     ///
     /// Nil if this broker, which leads, is in that rack, too, or if no such follower has everything
-    /// before the offset. A follower serves what it has applied; of a commit it hears with the next
+    /// before the offset. A follower serves what it has applied; it hears of a commit with the next
     /// entries or a heartbeat.
     func nearerReplica(
         of partition: Partition,

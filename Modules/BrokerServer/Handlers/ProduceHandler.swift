@@ -93,7 +93,7 @@ struct CheckedBatch: Sendable {
     var maxTimestamp: Int64?
     /// Whether that is the time of every record from now on.
     var isAppendTime = false
-    /// The records that are to wait; they are in `records` only if no others are.
+    /// The records that are held back; `records` has them too only if it has no others.
     var held: HeldBatch?
 }
 
@@ -105,7 +105,7 @@ private struct PartitionProduce {
     let connection: KafkaConnection?
     /// The client's connection, wherever it is.
     let client: ObjectIdentifier
-    /// Of the request.
+    /// The API version of the request.
     let version: Int16
     /// The batch's place in the table of produces.
     let part: Int

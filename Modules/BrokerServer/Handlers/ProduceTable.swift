@@ -30,7 +30,7 @@ final class ProduceTable {
         var topic = ""
         /// The partition's number.
         var partition: Int32 = -1
-        /// What came for it, until it is on its way into the log.
+        /// The records that came for it, until they are on their way into the log.
         var records: ByteBuffer?
         /// The group that gets the batch; 0 if none here does.
         var group: RaftGroupID = 0
@@ -55,7 +55,7 @@ final class ProduceTable {
         var forwardedAddress = ""
         var acks: Int16 = 0
         var timeout: Int32 = 0
-        /// Of the request.
+        /// The API version of the request.
         var version: Int16 = 0
         /// Whose transaction the batches belong to; nil if to none.
         var transactionalID: String?
@@ -164,7 +164,7 @@ extension ProduceTable {
         if flexible { try reader.skipTaggedFields() }
     }
 
-    /// What the request wants to wait for; nil if there is no such thing.
+    /// What the request wants to wait for; nil if its `acks` is not valid.
     func acknowledgement(of number: Int) -> Acknowledgement? {
         switch requests[number].acks {
         case 0: .appended
@@ -298,7 +298,7 @@ extension ProduceTable {
         if requests[number].isAnswered { freeIfDone(number) } else { answer(number) }
     }
 
-    /// Reads when a batch was appended that its producer has sent again; -1 if that is not known.
+    /// Reads the append time of a batch that its producer has sent again; -1 if it is not known.
     private func findAppendTime(
         of offset: Offset,
         in group: RaftGroupID,

@@ -18,7 +18,7 @@ import RecordBatch
 ///   producers number them. Connections take turns, so that one with heavy batches delays the
 ///   others by one turn of its own and no more.
 final class RecordInspector {
-    /// A batch with a valid header, and what holds for its records.
+    /// A batch with a valid header, and the rules for its records.
     struct Batch: Sendable {
         var bytes: ByteBuffer
         var header: RecordBatchHeader
@@ -35,7 +35,7 @@ final class RecordInspector {
 
         fileprivate var result: Inspected { rules.admit(bytes, header, now: now) }
 
-        /// The same for a usual batch; nil for a dense one.
+        /// The result for a usual batch; nil for a dense one.
         fileprivate var usualResult: Inspected? {
             let limit = bytes.readableBytes * RecordInspector.usualRatioMax
             guard limit < rules.decompressedBytesMax else { return result }
@@ -70,7 +70,7 @@ final class RecordInspector {
 
     private struct Waiting {
         var batch: Batch
-        /// Of its client.
+        /// The address of its client.
         var address: String
         /// From then on it is refused.
         var end: NIODeadline

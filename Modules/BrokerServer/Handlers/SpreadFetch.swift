@@ -19,7 +19,8 @@ struct GuestFetch: Hashable, Sendable {
 /// each is asked again for more than it had.
 ///
 /// - Thread: the event loop of the client's connection.
-/// - Invariant: the request is answered once, at its deadline at the latest but for disk reads.
+/// - Invariant: the request is answered once. Only a read from disk can delay that beyond its
+///   deadline.
 final class SpreadFetch: WaitingFetch {
     /// What one shard is asked for.
     private struct Part {
@@ -80,8 +81,8 @@ final class SpreadFetch: WaitingFetch {
         for part in parts.indices { parts[part].bytesMin = share(of: limits.bytesMin) }
     }
 
-    /// A part's share of a number of bytes, so that one part has its share at least when all have
-    /// enough.
+    /// A part's share of a number of bytes: when all parts together have that many, at least one
+    /// has its share.
     private func share(of bytes: Int) -> Int { (bytes + parts.count - 1) / parts.count }
 
     /// Asks all shards.

@@ -7,9 +7,9 @@ extension KafkaConnection {
     /// Dispatches the produces with `acks=0` among the leftovers, in turns, and then has the
     /// connection forgotten.
     ///
-    /// A client has done with these once they are written. It sends other requests again if it
-    /// still wants them. A quota counts these and does not hold them back: they are in memory
-    /// already. The rest is dropped behind one that fails or has to be divided, and when the memory
+    /// A client counts these produces as delivered once it has sent them. It repeats other
+    /// requests. Quotas count them but do not hold them back: they are in memory already. The
+    /// remaining ones are dropped after one that fails or has to be divided, and when the memory
     /// of all clients is used up; a line in the log says so.
     func dispatchLeftovers() {
         var turn = DispatchTurns.begin(of: self, at: .now())

@@ -59,9 +59,9 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var isInFlushQueue = false
     /// Whether a request is unanswered whose answer may be long.
     private var awaitsLongAnswer = false
-    /// The request that is answered in parts: what comes after it must not overtake it.
+    /// The request that later ones must not overtake, such as one that is answered in parts.
     private(set) var longSlot: UInt64?
-    /// What quotas make of it.
+    /// What the quotas have counted for this connection, and whether it has to wait.
     var quota = ConnectionQuota()
     /// Whether `ConnectionWatch` lets it go on in a moment.
     var advancesLater = false
@@ -228,8 +228,8 @@ extension KafkaConnection {
 
     /// Whether a frame may be dispatched, if its answer may be long.
     ///
-    /// How long is not known before, and a few bytes can ask for gigabytes: so one such request is
-    /// answered after the other, and only while there is memory for answers.
+    /// The length is not known before, and a few bytes can ask for gigabytes. So such requests are
+    /// answered one at a time, and only while there is memory for answers.
     private func mayBegin(_ frame: ByteBuffer) -> Bool {
         hasLongAnswer(frame) ? !awaitsLongAnswer && broker.memory.mayAnswer(self) : true
     }
@@ -308,7 +308,7 @@ extension KafkaConnection {
         }
     }
 
-    /// Nothing more is dispatched before this request is answered, in parts or at length.
+    /// Dispatches nothing more until this request is answered.
     func holdBack(behind request: KafkaRequest) { longSlot = request.slot }
 }
 

@@ -31,9 +31,9 @@ public enum KafkaFrameError: Error, Equatable, Sendable, CustomStringConvertible
 /// Cuts a client's byte stream into Kafka frames, whatever the pieces in which it arrives.
 ///
 /// - Shape: int32 size, big endian, then `size` bytes.
-/// - Invariant: a frame that lies whole in one read is a slice of it and is not copied; one that
-///   spans reads is copied once, into a buffer that never grows past what has arrived by more
-///   than twice. So a hostile size costs nothing until its bytes come.
+/// - Invariant: a frame that lies whole in one read is a slice of it, or of a copy if the read is
+///   small. One that spans reads is copied into a buffer that grows only as its bytes arrive. So a
+///   hostile size costs nothing until its bytes come.
 public struct KafkaFrameSplitter: Sendable {
     /// Kafka's own default limit, `socket.request.max.bytes`: 100 MiB.
     public static let frameBytesMax = 100 << 20
@@ -68,7 +68,7 @@ public struct KafkaFrameSplitter: Sendable {
                     ? ByteBuffer(bytes: rest.readableBytesView) : ByteBuffer()
             }
         } else {
-            // Only a paused connection, or a head split over two reads, comes here.
+            // The connection is paused or about to close, or a head is split over two reads.
             rest.discardReadBytes()
             rest.writeImmutableBuffer(bytes)
         }

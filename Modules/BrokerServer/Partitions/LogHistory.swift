@@ -4,7 +4,7 @@ import RaftLog
 
 /// Where a partition's log begins for clients, and what its segments hold.
 ///
-/// This is all that retention has to know, so that it looks at no files.
+/// Retention needs nothing else, except the size of what cleaning has left.
 ///
 /// - Invariant: a pure function of the committed entries: the same on all replicas, but where
 ///   records are lost for ever, or older than the commands that end segments.

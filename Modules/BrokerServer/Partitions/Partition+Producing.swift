@@ -150,7 +150,7 @@ extension Partition {
                 return produces.end(ticket, .failed(.notLeaderOrFollower))
             }
             guard error == .none else {
-                // Older clients give up after an error of the coordinator, and retry this one.
+                // Older clients give up after a coordinator's error, but retry `notEnoughReplicas`.
                 let error = error.isRetriable ? .notEnoughReplicas : error
                 if error == .notEnoughReplicas { recentRejections.note(producer) }
                 return produces.end(ticket, .failed(error))
@@ -159,7 +159,7 @@ extension Partition {
         }
     }
 
-    /// Learns how a producer's batch ended that was proposed.
+    /// Learns how the proposal of a producer's batch has ended.
     public func proposalEnded(_ ticket: ProposalTicket, _ outcome: ProposalOutcome) {
         switch outcome {
         case .done, .uncopied: break

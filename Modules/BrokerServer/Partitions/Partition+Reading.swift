@@ -14,15 +14,15 @@ enum FetchFind {
     case failed(KafkaError)
     /// The log and the client's have parted: it has records that were never committed.
     case diverged(EpochEnd)
-    /// There may be some, but this replica does not know it yet: a leader that has committed
-    /// nothing in its term, or a follower that has not applied so much. The error if that stays so.
+    /// This replica cannot answer yet: it is a leader that is not confirmed, or a follower that has
+    /// not applied so much. The client gets the error if that is still so when its wait ends.
     case early(KafkaError)
     /// The client is to ask another replica, which is nearer.
     case nearer(BrokerID)
 }
 
 extension Partition {
-    /// The highest offset that this replica knows to be a right position of a client.
+    /// The highest offset that this replica knows to be valid for a client.
     ///
     /// For a leader that is the end of its log, though it serves only what it has applied. Its
     /// disk may be slower than that of the follower from which a client has read, and `acks=1`
@@ -82,7 +82,7 @@ extension Partition {
     /// - Parameters:
     ///   - bytesMax: not exceeded, but for the first batch, which is always whole.
     ///   - readsCommitted: whether to end before the first open transaction.
-    ///   - look: makes of them what is wanted, on the reader's thread.
+    ///   - look: turns the batches into the result, on the reader's thread.
     ///   - completion: called on the event loop; not always in the order in which reads of this
     ///     partition were asked for: one that waits until entries are in their segment may be
     ///     overtaken.

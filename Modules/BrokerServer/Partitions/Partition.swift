@@ -55,7 +55,7 @@ public final class Partition {
     var copiesMin = TopicConfigs.defaults.minInsyncReplicas
     /// How many replicas are to keep up, as the metadata say; nil if they do not.
     var replicasWanted: Int?
-    /// By which a leader tells the followers that lag.
+    /// What a leader has committed lately; it shows which followers lag.
     var recentCommits = RecentCommits()
     /// The replica that is to lead, as the metadata say; nil if they do not and while replicas
     /// move.
@@ -82,11 +82,11 @@ public final class Partition {
     var producers: ProducerState
     /// What share groups have done with the records, as far as that is committed.
     var shares = ShareTable()
-    /// What decides for them while this replica leads; nil until there are any.
+    /// Decides for the share groups while this replica leads; nil until there are any.
     var shareLeader: ShareLeader?
     /// Batches that wait until their transactions are confirmed.
     var confirmations = TransactionConfirmations()
-    /// Whose the aborted transactions are; only `__consumer_offsets` tells users apart.
+    /// The users of the aborted transactions; only `__consumer_offsets` tells users apart.
     var abortsOfUsers = AbortsOfUsers()
     /// The messages that consumers do not see yet; nil until there has been one.
     var delays: PartitionDelays?
@@ -128,7 +128,7 @@ public final class Partition {
     private static let silentTicks = 5..<35
     /// Batches that were sent again while the first copy is not committed; they wait for it.
     var duplicates: [(batch: ProducerBatch, wanted: Acknowledgement, ticket: ProposalTicket)] = []
-    /// Who hears how produces ended.
+    /// The table that is told how produces have ended.
     let produces: ProduceTable
     /// The `restNumber` when the other shards last heard of this partition.
     var announcedRest: UInt64?
@@ -379,7 +379,7 @@ extension Partition: StateMachine {
         return { captured.encoded() }
     }
 
-    /// Records go on without it; only what producers have sent before is no longer known.
+    /// Replaces a lost state: the records stay, but the producers' sequences are forgotten.
     public func blankState(
         after index: LogIndex,
         at offset: Offset,
@@ -388,7 +388,7 @@ extension Partition: StateMachine {
         guard !keepsState else { return nil }
         var producers = ProducerState(producersMax: producersMax)
         producers.lose(index: index.rawValue)
-        // Nobody knows how new the records are that there are.
+        // The age of the records in the log is not known.
         let open = LogHistory.Segment(end: offset, bytes: 0, maxTimestamp: .max, time: -1)
         var state = PartitionState(
             highWatermark: offset,
@@ -420,7 +420,7 @@ extension Partition: StateMachine {
         return LogBeginning(offset: offset, term: term, state: state.encoded())
     }
 
-    /// Lets segments be larger than their states, and the notes before the state go.
+    /// Notes the state's size, since segments must be larger, and lets old notes go.
     public func savedState(bytes: Int) {
         retention.stateBytes = UInt64(bytes)
         forgetEntries()

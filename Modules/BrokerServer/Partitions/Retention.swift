@@ -5,7 +5,7 @@ import RaftLog
 
 /// When segments of a partition end, and when their records are forgotten.
 ///
-/// Only the leader judges, by its clock; what it decides is a ``LogCommand``.
+/// Only the leader judges, by `Shard.retentionTime`; what it decides is a ``LogCommand``.
 struct Retention: Equatable, Sendable {
     /// How large a segment grows; bytes.
     private var segmentBytes = UInt64.max

@@ -44,7 +44,7 @@ final class Shard {
     private(set) lazy var coordinator = ConsumerGroupCoordinator(self)
     /// What coordinates transactions; the broker sets it before there are partitions.
     var transactions: TransactionCoordinator?
-    /// Asks the coordinators of transactions; nil if this broker serves none.
+    /// Asks the coordinators of transactions; the broker sets it.
     var transactionVerifier: (any TransactionVerifier)?
     /// Writes the broker's own records to any topic; the broker sets it.
     var recordWriter: RecordWriter?
@@ -248,7 +248,7 @@ extension Shard {
         return partition
     }
 
-    /// Takes a partition in whose replica runs.
+    /// Adds a partition whose replica runs already.
     func host(_ partition: Partition) {
         guard let replica = manager.replica(partition.identity.group) else {
             preconditionFailure("group \(partition.identity.group) does not run")
@@ -268,7 +268,7 @@ extension Shard {
         announce(group)
     }
 
-    /// Where another broker's peer listener was when a group here was started that it belongs to.
+    /// Another broker's peer address, as it was stored with a group that both brokers host.
     func peerAddress(of broker: BrokerID) -> String? {
         for partition in table.all {
             for member in partition.identity.members where member.node.broker == broker {

@@ -8,8 +8,8 @@ import RecordBatch
 // MARK: What readers see
 
 extension Partition {
-    /// The offset up to which all transactions have ended: who reads only what is committed sees
-    /// what lies before it.
+    /// The offset up to which all transactions have ended: a client with `read_committed` sees
+    /// only what lies before it.
     var lastStableOffset: Offset {
         guard let first = producers.transactions.open.first else { return highWatermark }
         // Records of an open transaction may have been deleted on a client's demand.
@@ -47,7 +47,7 @@ extension Partition {
         switch producers.check(marker) {
         case .coordinatorFenced: completion(.transactionCoordinatorFenced)
         case .epochFenced:
-            // Coordinators take this for final, so what has fenced the marker must be committed.
+            // This answer is final for coordinators, so the newer epoch must be committed first.
             replica.confirm(highWatermark, .committed) {
                 completion($0.kafkaError == .none ? .invalidProducerEpoch : $0.kafkaError)
             }
@@ -97,7 +97,7 @@ extension Partition {
     ///
     /// - Parameters:
     ///   - adds: as in ``TransactionVerifier``.
-    ///   - user: from whose share of the open and the aborted transactions it takes its place.
+    ///   - user: whose share of the open and the aborted transactions is used.
     ///   - enter: called on the event loop, perhaps before this returns. After `none` it appends
     ///     the batch before it returns: what comes later needs another look.
     func enterTransaction(

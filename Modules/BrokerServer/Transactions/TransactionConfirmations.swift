@@ -17,7 +17,7 @@ struct TransactionConfirmations {
         let epoch: Int16
         /// As in ``TransactionVerifier``.
         let adds: Bool
-        /// From whose share the transaction takes its place; nil where users are not told apart.
+        /// The user whose share the transaction uses; nil where users are not told apart.
         var user: Principal?
     }
 
@@ -118,7 +118,7 @@ struct TransactionConfirmations {
     enum Answer {
         /// Nothing: another question has taken the place of this one.
         case stale
-        /// Too little: this has to be asked.
+        /// A marker has come since the question: it has to be asked again.
         case askAgain(Question, number: UInt64)
         /// All these have waited for it.
         case settled(Question, [Waiting])

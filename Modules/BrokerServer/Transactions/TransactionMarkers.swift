@@ -39,7 +39,7 @@ final class TransactionMarkers: TransactionMarkerSender {
 
     /// Between two attempts; each pause is twice as long as the one before.
     private static let pauses = (first: TimeAmount.milliseconds(100), last: TimeAmount.seconds(3))
-    /// After so many attempts, about half a minute, the journal tells.
+    /// After so many attempts, about half a minute, a warning is logged.
     private static let attemptsLogged = 15
     /// A topic that the metadata lack for longer is deleted: a controller that no longer leads
     /// does not go on answering for so long.
@@ -134,8 +134,8 @@ final class TransactionMarkers: TransactionMarkerSender {
     /// Gives a partition up once it is certain that its topic is deleted.
     ///
     /// This broker's metadata may lack a topic that is new, or that it has not heard of since its
-    /// start. They count when the controllers had nothing newer at a time when the topic, which has
-    /// been written to, must have been known.
+    /// start. So the topic counts as deleted only if it is still missing when the controllers say,
+    /// at least `deletionPause` later, that these metadata are current.
     private func lookForDeletion(_ delivery: Delivery) {
         let since = delivery.missingSince ?? .now()
         delivery.missingSince = since

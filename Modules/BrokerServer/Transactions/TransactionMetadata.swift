@@ -94,7 +94,7 @@ struct TransactionMetadata: Equatable, Sendable {
         )
     }
 
-    /// This once all partitions know the outcome.
+    /// The record that follows this one once all partitions know the outcome.
     func completed(at now: Int64) -> TransactionMetadata {
         var next = self
         next.state = state == .prepareCommit ? .completeCommit : .completeAbort

@@ -5,7 +5,7 @@ import Model
 enum TransactionRequest: Equatable, Sendable {
     /// A client wants to be the producer from now on.
     ///
-    /// `expected` is who it has been, if it only wants a new epoch (KIP-360). A new id takes
+    /// `expected` is its former identity, if it only wants a new epoch (KIP-360). A new id takes
     /// room from the share of `user`; nil if the client needs no rights.
     case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?, user: String? = nil)
     /// The producer is about to write to partitions.
@@ -81,7 +81,7 @@ enum TransactionRules {
         freshID: Int64? = nil,
         now: Int64
     ) -> TransactionStep {
-        // Before everything else: a client knows its next epoch before it counts here.
+        // This check is first: a client may use its next epoch before the end is complete.
         if let current, current.state.isPrepared { return .refuse(.concurrentTransactions) }
         if case .initialize(let timeout, let expected, let user) = request {
             return initialize(current, timeout, expected, user, freshID, now)
@@ -302,7 +302,7 @@ extension TransactionMetadata {
     /// Whether a client is the producer.
     fileprivate func isHeld(by client: ProducerIdentity) -> Bool { client == producer && !isFenced }
 
-    /// Whether a client was the producer before its own last request, whose answer it may lack.
+    /// Whether a client was the producer before its last request; it may have missed the answer.
     fileprivate func wasProducer(_ client: ProducerIdentity) -> Bool {
         client.epoch >= 0 && client.epoch == lastEpoch
             && (client.id == producer.id || client.id == previousProducerID)

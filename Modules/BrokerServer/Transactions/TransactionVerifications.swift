@@ -56,7 +56,7 @@ final class TransactionVerifications: TransactionVerifier {
         }
     }
 
-    /// The error as producers know it, whose APIs have other ones for the same.
+    /// Translates a coordinator's error into the one that producers expect from a partition.
     private static func produceError(_ error: KafkaError) -> KafkaError {
         switch error {
         case .producerFenced: .invalidProducerEpoch

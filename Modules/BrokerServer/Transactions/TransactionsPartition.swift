@@ -70,7 +70,7 @@ final class TransactionsPartition {
 
     private weak var log: (any TransactionStateLog)?
     private let surroundings: Surroundings
-    /// What the ids in `store` take, and what more the records take that are being written.
+    /// The room that the ids in `store` take, and the room for records that are being written.
     private var room = TransactionalIDRoom()
     private var comingRoom = TransactionalIDRoom()
     /// The ids with a change under way, and whether it only adds partitions.
@@ -93,7 +93,7 @@ final class TransactionsPartition {
     /// About how large the batches of a saved state are.
     private static let savedBatchBytesMax = 1 << 20
 
-    /// A request, and who wait for its answer.
+    /// A request, and the callers that wait for its answer.
     private struct Job {
         let id: String
         var request: TransactionRequest
@@ -267,7 +267,7 @@ extension TransactionsPartition {
         changing[id] == nil && store[id]?.state.isPrepared != true
     }
 
-    /// Whether a request only asks for what is so already, whatever is being added.
+    /// Whether a request only verifies a stored partition, so that it need not wait for an add.
     private func isKnown(_ job: Job, _ current: TransactionMetadata?) -> Bool {
         guard case .verify(let producer, let topic, let partition) = job.request,
             changing[job.id] == true

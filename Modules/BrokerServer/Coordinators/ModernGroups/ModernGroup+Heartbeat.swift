@@ -268,7 +268,7 @@ extension ModernGroup {
         return committer.isTransactional ? .illegalGeneration : .staleMemberEpoch
     }
 
-    /// Why a member may not read the group's offsets; who names no member may.
+    /// Why a member may not read the group's offsets; a client that names no epoch always may.
     func refusal(ofFetchBy memberID: String?, epoch: Int32) -> KafkaError? {
         guard epoch >= 0 else { return nil }
         guard let member = memberID.flatMap({ members[$0] }) else { return .unknownMemberID }

@@ -10,7 +10,7 @@ struct AssignmentPlanning: Sendable {
     var isUnderWay = false
     /// They are not computed before this, so that members that start together cause few changes.
     var notBefore = NIODeadline.distantPast
-    /// The same when a member has left: it is sooner, since that member's partitions rest.
+    /// The same when a member has left: it is sooner, since nobody reads that member's partitions.
     var notBeforeAfterLeave = NIODeadline.distantPast
     /// Until then they wait for the topics of new patterns.
     var patternsEnd = NIODeadline.distantPast
@@ -169,10 +169,10 @@ extension ModernGroup {
         planning.assigned = counts
     }
 
-    /// A task that finds no room, cut down to the partitions that are assigned already; nil if
-    /// the members are the same, so that there is nothing to do for these.
+    /// Cuts a task that finds no room down to the partitions that are assigned already.
     ///
-    /// The whole task stays due.
+    /// The whole task stays due. The result is nil if there are no such partitions, or if the
+    /// members have not changed.
     mutating func withoutGrowth(_ task: AssignmentTask) -> AssignmentTask? {
         var smaller = task
         smaller.topics = task.topics.compactMap { topic in
@@ -233,7 +233,7 @@ extension ModernGroup {
         for topic in shareTopics + adding where !removing.contains(topic.id) {
             topics[topic.id] = topic
         }
-        // Only now are deleted topics forgotten: this broker may not have heard of a new one yet.
+        // Unknown topics go only at the limit: this broker may not have heard of a new one yet.
         if topics.count > settings.groupTopicsMax {
             topics = topics.filter { context.topics.groupTopic($0.key) != nil }
         }

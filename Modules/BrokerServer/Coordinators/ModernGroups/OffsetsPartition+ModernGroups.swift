@@ -86,7 +86,7 @@ extension OffsetsPartition {
         if kind == .share, hasOffsetsOrClassicGroup(id) { throw Self.otherKind(id, kind) }
         guard beat.epoch == MemberHeartbeat.joining else { throw GroupRefusal(.unknownMemberID) }
         if let classic = groups[id] {
-            // Only between rebalances is it known who reads what; the client asks again.
+            // During a rebalance nobody knows who reads what; the client asks again.
             guard [.empty, .stable].contains(classic.state), classic.storing.isEmpty else {
                 throw GroupRefusal(.coordinatorLoadInProgress, "The classic group is rebalancing.")
             }
@@ -105,7 +105,7 @@ extension OffsetsPartition {
         return LiveModernGroup(ModernGroup(id: id, kind: kind, settings: settings))
     }
 
-    /// Whether a live group may be made; one of which offsets are stored is not another group.
+    /// Whether a live group may be made; a name that is stored already needs no more room.
     ///
     /// Share groups never expire, so they get half of the room at most.
     func hasRoomForGroup(_ id: String, of kind: ModernGroupKind) -> Bool {
@@ -222,7 +222,7 @@ extension OffsetsPartition {
 // MARK: Time, targets and patterns
 
 extension OffsetsPartition {
-    /// How long targets and patterns wait for which there is no room.
+    /// How long targets and patterns wait when there is no room for them.
     private static let pauseWithoutRoom = TimeAmount.seconds(10)
 
     /// Lets time pass for every group that has something due.
@@ -270,7 +270,7 @@ extension OffsetsPartition {
 
     private func match(_ pattern: String, of live: LiveModernGroup, ended: @escaping () -> Void) {
         let context = context(of: live.group.id, live.group.kind)
-        // Nobody knows yet how many topics it will be: they count from the next count on.
+        // The number of topics is not known yet: they are added when the room is counted next.
         guard let known = live.group.patterns[pattern],
             known.matches != nil || takeRoom(GroupRoom.topicBytes, of: .members, for: live.group.id)
         else {
