@@ -37,9 +37,21 @@ extension ClusterController {
         return response
     }
 
+    /// Adds a rule to the known ones; says why not if another user's rule has its place.
+    ///
+    /// The metadata take two ways to write a name for one, but rights tell them apart.
+    private static func insert(_ rule: AccessRule, into known: inout Set<AccessRule>) -> String? {
+        let other = known.insert(rule).memberAfterInsert
+        guard Principal(text: other.principal) != Principal(text: rule.principal) else {
+            return nil
+        }
+        return "The same rule exists for a name that looks the same, with other Unicode characters."
+    }
+
     private func add(_ rules: [AccessRule]) async -> [NamedResult] {
+        var known = Set(store.metadata.accessRules)
         var results = rules.map { rule in
-            let refusal = rule.refusal
+            let refusal = rule.refusal ?? Self.insert(rule, into: &known)
             let code = refusal == nil ? KafkaError.none : .invalidRequest
             return NamedResult(name: "", errorCode: code.rawValue, message: refusal ?? "")
         }

@@ -39,6 +39,18 @@ import Testing
         #expect(world.log.store.metadata.accessRules.isEmpty)
     }
 
+    @Test func `a rule that would be taken for another user's is refused`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        let one = AccessRule(.deny, "User:Jos\u{e9}", .read, .topic("t"))
+        let other = AccessRule(.deny, "User:Jose\u{301}", .read, .topic("t"))
+        let together = try await alter(world, added: [one, other]).added
+        #expect(together.map(\.errorCode) == [0, 42])
+        let later = try await alter(world, added: [other, one]).added
+        #expect(later.map(\.errorCode) == [42, 0])
+    }
+
     @Test func `thousands of rules need several commands, and too many are refused`() async throws {
         let world = await World()
         try await world.registerAll()
