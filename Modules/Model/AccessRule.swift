@@ -151,7 +151,7 @@ public struct AccessRuleFilter: Codable, Hashable, Sendable {
     public var name: String?
     /// How the name is compared.
     public var pattern: Pattern
-    /// The principal as the rule has it.
+    /// The principal as the rule has it, byte by byte.
     public var principal: String?
     /// The host as the rule has it.
     public var host: String?
@@ -184,9 +184,14 @@ public struct AccessRuleFilter: Codable, Hashable, Sendable {
         func fits<Value: Equatable>(_ wanted: Value?, _ value: Value) -> Bool {
             wanted.map { $0 == value } ?? true
         }
-        return fits(kind, rule.resource.kind) && fits(principal, rule.principal)
+        return fits(kind, rule.resource.kind) && namesPrincipal(of: rule)
             && fits(host, rule.host) && fits(operation, rule.operation)
             && fits(permission, rule.permission) && namesResource(of: rule)
+    }
+
+    private func namesPrincipal(of rule: AccessRule) -> Bool {
+        guard let principal else { return true }
+        return principal == rule.principal && principal.utf8.elementsEqual(rule.principal.utf8)
     }
 
     private func namesResource(of rule: AccessRule) -> Bool {

@@ -31,6 +31,12 @@ import Testing
         #expect(found(AccessRuleFilter(permission: .deny)) == [prefixed])
     }
 
+    @Test func `a filter does not find the rules of a user whose name looks the same`() {
+        let rule = AccessRule(.deny, "User:Jos\u{e9}", .read, .topic("orders"))
+        #expect(AccessRuleFilter(principal: "User:Jos\u{e9}").matches(rule))
+        #expect(!AccessRuleFilter(principal: "User:Jose\u{301}").matches(rule))
+    }
+
     @Test func `people can read a rule`() {
         #expect("\(literal)" == "allow User:a Read on Topic orders")
         #expect("\(prefixed)" == "deny User:a Read on Topics that begin with ord")
