@@ -139,9 +139,7 @@ actor Sessions {
                 throw error
             }
             attempts.forgive(address)
-            let token = Self.makeToken()
-            add(Session(visitor: Visitor(key: Self.key(token), login: login), link: link))
-            return token
+            return begin(login, link: link)
         }
         options.loginRefused(credentials.user, logins[0].1, address.description)
         let isToken = credentials.token != nil
@@ -167,6 +165,13 @@ actor Sessions {
         return usable.map { (.password(user: user, password: password, mechanism: $0), $0) }
     }
 
+    /// Begins a session for a login that a broker has taken; returns its token.
+    func begin(_ login: ClientLogin, link: ClusterLink?) -> String {
+        let token = Self.makeToken()
+        add(Session(visitor: Visitor(key: Self.key(token), login: login), link: link))
+        return token
+    }
+
     /// Ends a session.
     func end(_ visitor: Visitor) { close(sessions.removeValue(forKey: visitor.key)?.link) }
 
@@ -174,7 +179,8 @@ actor Sessions {
 
     private func add(_ session: Session) {
         if sessions.count >= Self.countMax {
-            let byUser = Dictionary(grouping: sessions.values, by: \.visitor.principal).values
+            // As texts, not as bytes: a login takes every way to write a user's name.
+            let byUser = Dictionary(grouping: sessions.values) { $0.visitor.principal?.name }.values
             let most = byUser.max { $0.count < $1.count }
             if let oldest = most?.min(by: { $0.lastUse < $1.lastUse }) { end(oldest.visitor) }
         }

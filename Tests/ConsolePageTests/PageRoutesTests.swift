@@ -1,4 +1,5 @@
 import Console
+import KafkaClient
 import Model
 import NIOCore
 import Security
@@ -150,6 +151,21 @@ import Testing
         #expect(try begin("2001:db8::1"))
         #expect(try !begin("2001:db8::1", after: 59))
         #expect(try begin("2001:db8::1", after: 60))
+    }
+
+    @Test func `a user with many ways to write her name pushes out nobody else`() async throws {
+        var options = options
+        options.listener?.mechanisms = [.plain]
+        let sessions = Sessions(options)
+        func begin(_ user: String) async -> String {
+            await sessions.begin(.password(user: user, password: "", mechanism: .plain), link: nil)
+        }
+        let tokens = [await begin("bob"), await begin("bob")]
+        for number in 0..<Sessions.countMax {
+            let letters: [String] = (0..<5).map { (number >> $0) & 1 == 0 ? "K" : "\u{212A}" }
+            _ = await begin(letters.joined())
+        }
+        for token in tokens { _ = try await sessions.visitor(token) }
     }
 
     @Test func `nothing is left of a visitor who has gone`() async throws {
