@@ -69,7 +69,7 @@ struct PrometheusText {
             case "\\": escaped += "\\\\"
             case "\"": escaped += "\\\""
             case "\n": escaped += "\\n"
-            case "\0"..."\u{1F}", "\u{7F}"..."\u{9F}":
+            case _ where steersTerminals(character):
                 // Clients choose names, and people read this in terminals. The format has no escape
                 // for these, so the value itself spells them out.
                 escaped += "\\\\u{\(String(character.value, radix: 16))}"
@@ -77,6 +77,14 @@ struct PrometheusText {
             }
         }
         return escaped
+    }
+
+    /// Whether it is a control character, or changes the direction in which text is shown.
+    private static func steersTerminals(_ character: Unicode.Scalar) -> Bool {
+        guard character.value > 0x9F else {
+            return character.value < 0x20 || character.value > 0x7E
+        }
+        return character.properties.isBidiControl
     }
 
     /// A legal name: other characters become underscores, as does a digit in front.

@@ -100,6 +100,8 @@ import Testing
     @Test func `control characters of a label are spelled out`() {
         registry.counter(.peerRefusals, ["reason": "\u{1B}[2J\r\u{9B}é"]).add()
         #expect(registry.prometheusText().contains(#"{reason="\\u{1b}[2J\\u{d}\\u{9b}é"} 1"#))
+        registry.counter(.peerRefusals, ["reason": "a\u{202E}b"]).add()
+        #expect(registry.prometheusText().contains(#"{reason="a\\u{202e}b"} 1"#))
     }
 
     @Test func `a full family drops further series and says so`() {
