@@ -62,6 +62,8 @@ extension ClusterTests {
                     let open = try await run("describe", "--partition", "orders/0", "--json")
                     return open.output.contains("\"transactional_id\" : \"copy-1\"")
                 }
+                let table = try await run("describe", "--partition", "orders/0")
+                #expect(table.isSuccess && table.output.contains("copy-1"), "\(table.report)")
                 func consume(_ options: String...) async throws -> CommandResult {
                     try await runCommand(
                         Places.product("martlet-consume"),

@@ -7,6 +7,11 @@ public enum JournalClock {
         text(microseconds, "%Y-%m-%d %H:%M:%S")
     }
 
+    /// Date and time of day of a timestamp that a client has chosen; `-` if it is no such time.
+    public static func ofRecord(_ milliseconds: Int64) -> String {
+        (0..<1 << 48).contains(milliseconds) ? full(milliseconds * 1_000) : "-"
+    }
+
     /// Time of day, to the millisecond.
     public static func time(_ microseconds: Int64) -> String {
         let milliseconds = microseconds / 1_000 % 1_000

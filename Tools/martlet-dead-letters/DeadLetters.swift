@@ -120,12 +120,12 @@ struct Show: ToolCommand {
         print("tries     \(history.deliveries)")
         print("from      \(found.origin)")
         if let group = history.group { print("group     \(printable(group))") }
-        print("written   \(Letter.time(history.timestamp))")
+        print("written   \(JournalClock.ofRecord(history.timestamp))")
         print("given up  \(found.time)")
         for line in record.headers.text(of: MartletHeader.retryHistory)?.split(separator: "\n")
             ?? []
         {
-            let time = Int64(line.prefix { $0 != " " }).map(Letter.time) ?? "-"
+            let time = Int64(line.prefix { $0 != " " }).map(JournalClock.ofRecord) ?? "-"
             print("failed    \(time)\(printable(String(line.drop { $0 != " " })))")
         }
         for header in DeadLetter.originalHeaders(record.headers) {

@@ -39,11 +39,7 @@ struct Letter: Sendable {
     }
 
     /// When it became a dead letter.
-    var time: String { Self.time(record.timestamp) }
-
-    static func time(_ milliseconds: Int64) -> String {
-        (0..<1 << 48).contains(milliseconds) ? JournalClock.full(milliseconds * 1_000) : "-"
-    }
+    var time: String { JournalClock.ofRecord(record.timestamp) }
 }
 
 /// What `--json` prints of a dead letter; its content only where it is shown.

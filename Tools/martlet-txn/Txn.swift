@@ -150,7 +150,7 @@ struct Describe: ToolCommand {
             table.add([
                 String(transaction.start), String(producer.id), String(producer.epoch),
                 transaction.owner?.id ?? "- (no coordinator knows it)",
-                producer.lastTimestamp.map { JournalClock.full($0 * 1_000) } ?? "-",
+                producer.lastTimestamp.map(JournalClock.ofRecord) ?? "-",
             ])
         }
         print(table.text, terminator: "")

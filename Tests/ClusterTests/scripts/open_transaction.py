@@ -17,7 +17,8 @@ signal.signal(signal.SIGTERM, lambda *_: stop.append(True))
 producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name})
 producer.init_transactions(30)
 producer.begin_transaction()
-producer.produce(topic, b"never committed", partition=0)
+# Nanoseconds in place of milliseconds, as some programs send them by mistake.
+producer.produce(topic, b"never committed", partition=0, timestamp=1_766_340_294_007_000_000)
 producer.flush(30)
 print("open", flush=True)
 while not stop:
