@@ -28,6 +28,8 @@ struct DelayRules: Equatable, Sendable {
     var backoff = RetryBackoff()
     /// How often a message comes again before it is a dead letter.
     var retryMax = TopicConfigs.usualRetryMax
+    /// Whether the topic's settings are known; if not, a record that asks has to come again.
+    var knowsSettings = true
 
     /// The most bytes that are held of one batch, uncompressed.
     static let batchBytesMax = 16 << 20
@@ -75,6 +77,10 @@ struct DelayRules: Equatable, Sendable {
             guard let headerCount = Self.headerCount(ofRequest: records, step.rest) else {
                 plain.add(bytes, timestamp: timestamp)
                 continue
+            }
+            guard knowsSettings else {
+                let reason = "the broker does not know the topic's settings yet"
+                throw ProduceRefusal(.notLeaderOrFollower, reason)
             }
             guard !header.attributes.contains(.transactional) else {
                 let reason = "a transaction cannot delay, retry, prepare or decide a message"

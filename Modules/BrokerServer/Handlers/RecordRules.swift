@@ -73,7 +73,7 @@ struct RecordRules: Equatable, Sendable {
     var compressionLevel: Int?
     /// The largest batch that may enter the log; bytes.
     var messageBytesMax = MessageSize.bytesMax
-    /// What headers can ask for; nil unless the topic has `martlet.delay.enable`.
+    /// What headers can ask for; nil if the topic is known to lack `martlet.delay.enable`.
     var delays: DelayRules?
 
     /// 64 MiB; more only where the topic takes uncompressed batches that are larger.

@@ -21,6 +21,8 @@ extension Shard {
             configs ?? .defaults,
             messageBytesMax: partition.messageBytesMax
         )
+        // A partition may run before the metadata have its topic, and no message may come early.
+        if configs == nil { partition.recordRules.delays = DelayRules(knowsSettings: false) }
         // Compaction would drop an acknowledged record that has no key.
         partition.recordRules.checksRecords =
             options.checksRecords || partition.recordRules.needsKeys

@@ -75,6 +75,8 @@ extension Shard {
             self.starting.remove(request.raftGroupID)
             switch result {
             case .success:
+                // The metadata may have changed while the disk was at work.
+                self.configure(partition)
                 self.host(partition)
                 if !request.join, identity.members.count == 1, self.options.lastTerm > 0 {
                     // The partition may have existed before somebody accepted an older copy: then

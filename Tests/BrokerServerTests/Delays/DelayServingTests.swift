@@ -158,6 +158,24 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a message that is to wait is not taken before the settings are known`() async throws
+    {
+        let first = try await TestBroker.start()
+        try await create("t", at: first)
+        let cluster = try await first.reference.run { $0.metadata.cluster }
+        try await first.stop()
+        try first.files.replace(MetadataJournal.name, in: TestBroker.path, with: [])
+        let broker = try await TestBroker.start(after: first, answers: false)
+        let client = try await broker.client()
+        let notLeader = KafkaError.notLeaderOrFollower.rawValue
+        while try await write([SampleRecord("plain")], client).error == notLeader {}
+        #expect(try await write([SampleRecord("late", inAnHour)], client).error == notLeader)
+        try await broker.reference.run { TestController(cluster).begin(with: $0) }
+        #expect(try await write([SampleRecord("late", inAnHour)], client) == (0, -1))
+        #expect(try await read(1, client).map(\.value) == ["plain"])
+        try await broker.stop()
+    }
+
     @Test(arguments: [("delete", false), ("compact", false), ("delete", true)])
     func `a message outlives its segment, whose files go`(policy: String, isFull: Bool) async throws
     {
