@@ -51,7 +51,9 @@ extension ClusterController {
             )
             let new = brokers.filter { !holding.contains($0) }
             try checkCapacity(for: [new], in: store.metadata)
-            try await fixReplicas(of: topic, brokers.count)
+            // While a topic gets more copies, its partitions have different numbers of them. A
+            // move that keeps the number of its partition chooses none.
+            if brokers.count != holding.count { try await fixReplicas(of: topic, brokers.count) }
         }
         try await commitForTopic(
             .reassignPartition(PartitionReassignment(group: info.group, brokers: move.replicas))

@@ -24,6 +24,22 @@ extension ClusterMetadata {
 
     private static let automaticReplicasMax = 3
 
+    /// Whether enough brokers are online and stay, so that topics get the copies they lack.
+    private var addsCopies: Bool {
+        onlineBrokers.count { !isLeaving($0.id) } >= Self.automaticReplicasMax
+    }
+
+    /// Whether a partition could take more copies now, if its topic wants them.
+    private func mayGrow(_ info: PartitionInfo) -> Bool {
+        info.reassignment == nil && info.replicas.count < Self.automaticReplicasMax
+            && info.replicas.allSatisfy { isAt($0) && !isLeaving($0.broker) }
+    }
+
+    /// Whether a partition gets more copies as soon as it is its turn and brokers have room.
+    func awaitsCopies(_ info: PartitionInfo, of topic: TopicInfo) -> Bool {
+        mayGrow(info) && topic.configs.hasAutomaticReplicas && addsCopies
+    }
+
     /// The next reassignments that give topics the copies they lack.
     ///
     /// The cluster's own topics come first, and may exceed `replicasMax`. A partition has to wait
@@ -35,8 +51,7 @@ extension ClusterMetadata {
     public func missingCopies(atMost limit: Int, replicasMax: Int = .max) -> MissingCopies {
         var missing = MissingCopies()
         let room = limit - advancingReassignmentCount
-        let staying = onlineBrokers.count { !isLeaving($0.id) }
-        guard room > 0, staying >= Self.automaticReplicasMax else { return missing }
+        guard room > 0, addsCopies else { return missing }
         let growing = topics.filter { topic in
             topic.configs.hasAutomaticReplicas
                 && topic.partitions.contains { $0.desired.count < Self.automaticReplicasMax }
@@ -46,9 +61,7 @@ extension ClusterMetadata {
         for topic in growing.filter(\.name.isInternal) + growing.filter({ !$0.name.isInternal }) {
             assigner.replicasMax = topic.name.isInternal ? .max : replicasMax
             for info in topic.partitions where missing.moves.count < room {
-                guard info.reassignment == nil, info.replicas.count < Self.automaticReplicasMax,
-                    info.replicas.allSatisfy({ isAt($0) && !isLeaving($0.broker) })
-                else { continue }
+                guard mayGrow(info) else { continue }
                 let brokers = assigner.extend(
                     info.replicas.map(\.broker),
                     to: Self.automaticReplicasMax

@@ -244,11 +244,16 @@ extension ClusterMetadata {
             topic.partitions.map { info in
                 // A move to a broker that will not come back needs another target.
                 let isStranded = info.adding.contains { gone.contains($0.broker) }
+                // A move that is planned now and ordered later would take new copies away again.
+                // A partition on a broker that leaves gets none.
+                let isGrowing =
+                    awaitsCopies(info, of: topic)
+                    && !info.replicas.contains { $0.broker == leaving }
                 return ReplicaBalancer.Partition(
                     group: info.group,
                     topic: topic.topicID,
                     brokers: info.desired.map(\.broker),
-                    isMoving: info.reassignment != nil && !isStranded,
+                    isMoving: isGrowing || (info.reassignment != nil && !isStranded),
                     hasQuorum: isStranded ? info.canHaveLeader { isAt($0) } : nil
                 )
             }

@@ -40,7 +40,7 @@ public struct ReplicaBalancer: Sendable {
         public var topic: TopicID
         /// The brokers of its replicas, the preferred leader first.
         public var brokers: [BrokerID]
-        /// Whether it stays as it is, because it is being reassigned.
+        /// Whether it stays as it is, because it is being reassigned or is about to be.
         public var isMoving: Bool
         /// Whether a majority of its voters is online; nil if the voters are on `brokers`.
         public var hasQuorum: Bool?

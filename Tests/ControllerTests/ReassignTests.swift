@@ -15,9 +15,13 @@ extension World {
         try #require(metadata.topic(try name(topic))?.partitions.first)
     }
 
-    func reassign(_ topic: String, to brokers: [BrokerID]?) async throws -> PartitionResult {
+    func reassign(
+        _ topic: String,
+        partition: PartitionID = 0,
+        to brokers: [BrokerID]?
+    ) async throws -> PartitionResult {
         let controller = controller
-        let move = PartitionMove(topicName: topic, partitionID: 0, replicas: brokers)
+        let move = PartitionMove(topicName: topic, partitionID: partition, replicas: brokers)
         let response = try await whileTicking {
             try await controller.reassignPartitions(ReassignPartitionsRequest(partitions: [move]))
         }
@@ -143,6 +147,22 @@ extension ClusterController {
         #expect(world.metadata.topics[0].configs.hasAutomaticReplicas)
         #expect(try await world.reassign("orders", to: [2]).errorCode == 0)
         #expect(!world.metadata.topics[0].configs.hasAutomaticReplicas)
+    }
+
+    @Test func `a move of a partition that still lacks copies leaves their number automatic`()
+        async throws
+    {
+        let world = await World()
+        try await world.registerAll(2)
+        _ = try await world.createTopic("orders", partitions: 2, replicas: 1)
+        #expect(try await world.reassign("orders", to: [1, 2]).errorCode == 0)
+        let change = TopicConfigChange(
+            topicID: world.metadata.topics[0].topicID,
+            configs: TopicConfigs([ConfigEntry("martlet.replication.factor", "auto")])
+        )
+        _ = try await world.log.propose(.setTopicConfigs(change))
+        #expect(try await world.reassign("orders", partition: 1, to: [1]).errorCode == 0)
+        #expect(world.metadata.topics[0].configs.hasAutomaticReplicas)
     }
 
     /// A topic of one partition on brokers 1, 2 and 3 of four.

@@ -71,6 +71,21 @@ import Testing
         #expect(cluster.metadata.missingCopies(atMost: 9).moves.count == 1)
     }
 
+    @Test func `what waits for more copies is not balanced, but can leave its broker`() throws {
+        var cluster = Cluster.withBrokers(2)
+        try create("a", 1, partitions: 6, in: &cluster)
+        var ofTwo = cluster.metadata.balancer()
+        let early = ofTwo.balance()
+        #expect(early.moves.count == 3, "with two brokers nothing grows")
+        cluster.apply(.registerBroker(registration(3)))
+        var ofThree = cluster.metadata.balancer()
+        let late = ofThree.balance()
+        #expect(late == BalancePlan())
+        var withoutFirst = cluster.metadata.balancer(besides: 1)
+        let away = withoutFirst.evacuate()
+        #expect(away.moves.count == 6)
+    }
+
     @Test func `no broker gets more than it may hold, but for the cluster's own topics`() throws {
         var cluster = Cluster.withBrokers(3)
         try create("a", 1, partitions: 4, in: &cluster)
