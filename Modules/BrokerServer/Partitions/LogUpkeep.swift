@@ -25,8 +25,10 @@ final class LogUpkeep {
     private unowned let shard: Shard
     /// Which partition's log was looked at last.
     private var tendedPlace = 0
-    /// Which partition was asked last whether its log is to be cleaned.
+    /// Which partition's log was cleaned last.
     private var cleanedPlace = 0
+    /// Whether a log of this shard is being cleaned.
+    private var isCleaning = false
     private var expired = ExpiredRecords()
 
     init(_ shard: Shard) { self.shard = shard }
@@ -71,23 +73,33 @@ final class LogUpkeep {
     ///
     /// One at a time, of all shards: each may take all of the memory that there is for keys.
     func cleanLogs() {
-        guard !limits.isCleaning.load(ordering: .relaxed),
-            shard.shared.metadata.featureLevel >= FeatureLevel.cleanedLogs,
+        let number = shard.others.number
+        // A plan sorts the log's aborted transactions: it is not made again while the shard waits.
+        guard !isCleaning, !limits.cleaningTurns.withLock({ $0.keepsWaiting(number) }) else {
+            return
+        }
+        guard let due = nextDue() else { return limits.cleaningTurns.withLock { $0.leave(number) } }
+        guard limits.cleaningTurns.withLock({ $0.begin(number) }) else { return }
+        (isCleaning, cleanedPlace) = (true, due.place)
+        clean(shard.table.all[due.place], due.plan, upTo: due.upTo)
+    }
+
+    /// The next log here that is due, and the place of its partition; nil if none is.
+    private func nextDue() -> (place: Int, plan: BatchCleaner.Plan, upTo: LogIndex)? {
+        guard shard.shared.metadata.featureLevel >= FeatureLevel.cleanedLogs,
             let time = shard.retentionTime
-        else { return }
+        else { return nil }
         let now = shard.unixMilliseconds
         let partitions = shard.table.all
         let keysMax = shard.options.cleaningKeysMax
         // Each has its turn, however much is written to the others.
-        for _ in 0..<partitions.count {
-            cleanedPlace = (cleanedPlace + 1) % partitions.count
-            let partition = partitions[cleanedPlace]
-            guard let due = partition.cleaningDue(keysMax: keysMax, now: now, agreed: time) else {
-                continue
+        for step in 0..<partitions.count {
+            let place = (cleanedPlace + 1 + step) % partitions.count
+            if let due = partitions[place].cleaningDue(keysMax: keysMax, now: now, agreed: time) {
+                return (place, due.plan, due.upTo)
             }
-            guard SharedLimits.begin(limits.isCleaning) else { return }
-            return clean(partition, due.plan, upTo: due.upTo)
         }
+        return nil
     }
 
     private func clean(_ partition: Partition, _ plan: BatchCleaner.Plan, upTo last: LogIndex) {
@@ -99,7 +111,8 @@ final class LogUpkeep {
         directory.clean(partition.identity.group, upTo: last, by: cleaner) { result in
             loop.execute {
                 let (upkeep, _, partition) = bound.value
-                upkeep.limits.isCleaning.store(false, ordering: .releasing)
+                upkeep.isCleaning = false
+                upkeep.limits.cleaningTurns.withLock { $0.end() }
                 upkeep.finishCleaning(of: partition, plan, cleaner.tally, result)
             }
         }

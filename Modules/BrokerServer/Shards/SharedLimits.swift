@@ -16,8 +16,8 @@ public final class SharedLimits: Sendable {
     let bytesByAddress = Mutex<[String: Int]>([:])
     /// What the `CrowdingAddress` holds.
     let crowdingBytes = Atomic(0)
-    /// Whether a log is being cleaned, which may take all of the memory that there is for keys.
-    let isCleaning = Atomic(false)
+    /// Who cleans a log, which may take all of the memory that there is for keys.
+    let cleaningTurns = Mutex(CleaningTurns())
     /// What the controllers' clock says of this machine's.
     let controllersClock = ControllersClock()
     /// How many partitions the fetch sessions of all clients hold.
