@@ -15,9 +15,11 @@ extension BrokerDaemon {
             place == 0 ? PassedSockets.Name.clients : .clients(of: listener.name)
         }
         PassedSockets.closeOthers(than: Set(names))
+        // Before any is opened: a listener may now have the address that was kept for another one.
+        let passed = zip(names, listeners).map { PassedSockets.find($0, for: $1.address) }
         let principals = try settings.readPrincipalRules()
         if let rules = try settings.readTokenRules() { try await broker.believe(rules) }
-        for (listener, name) in zip(listeners, names) {
+        for (place, listener) in listeners.enumerated() {
             let known = ClientListener(
                 name: listener.name,
                 tls: listener.tls,
@@ -26,7 +28,12 @@ extension BrokerDaemon {
                 principals: principals
             )
             do {
-                let socket = try await PassedSockets.findOrBind(name, for: listener.address)
+                let socket: NIOBSDSocket.Handle
+                if let kept = passed[place] {
+                    socket = kept
+                } else {
+                    socket = try await PassedSockets.bind(names[place], to: listener.address)
+                }
                 let channel = try await broker.run { [common] broker in
                     KafkaListener.adopt(socket, broker: broker, on: common.group, as: known)
                 }.get()

@@ -22,54 +22,56 @@ public enum PassedSockets {
         }
     }
 
+    /// What was passed, by name.
+    ///
+    /// It is read once, before any socket is closed: from then on libsystemd would tell of none.
+    private static let passed: [String: [Int32]] = Dictionary(
+        uniqueKeysWithValues: Set(ServiceManager.listenSockets().map(\.name)).map { name in
+            (name, ServiceManager.listenSockets(named: name))
+        }
+    )
+
     /// Closes sockets for clients on listeners that the settings do not have any more: connections
     /// would wait there for ever.
     public static func closeOthers(than names: Set<Name>) {
-        for socket in ServiceManager.listenSockets()
-        where socket.name.hasPrefix("\(Name.clients.rawValue)-")
-            && !names.contains(Name(rawValue: socket.name))
-        {
-            close(socket.descriptor)
-            ServiceManager.forget(name: socket.name)
+        for (name, descriptors) in passed
+        where name.hasPrefix("\(Name.clients.rawValue)-") && !names.contains(Name(rawValue: name)) {
+            giveUp(descriptors, named: name)
         }
     }
 
     /// The passed socket with this name that listens where the settings say; nil without one.
     ///
     /// Any other of this name is closed: the settings may have changed since it was kept, and what
-    /// is advertised to clients comes from them.
-    static func find(_ name: Name, for address: Address) -> NIOBSDSocket.Handle? {
-        var found: NIOBSDSocket.Handle?
-        let passed = ServiceManager.listenSockets(named: name.rawValue)
-        for descriptor in passed {
-            if found == nil, ListeningSocket.isBound(descriptor, to: address) {
-                found = descriptor
-            } else {
-                close(descriptor)
-            }
-        }
-        if found == nil, !passed.isEmpty {
-            ServiceManager.forget(name: name.rawValue)
-            // What it keeps on 127.0.0.1 would stand in the way of the same port on 0.0.0.0.
-            _ = ServiceManager.waitUntilHeard()
+    /// is advertised to clients comes from them. So ask only once for each name.
+    public static func find(_ name: Name, for address: Address) -> NIOBSDSocket.Handle? {
+        let all = passed[name.rawValue] ?? []
+        let found = all.first { ListeningSocket.isBound($0, to: address) }
+        let others = all.filter { $0 != found }
+        if !others.isEmpty {
+            giveUp(others, named: name.rawValue)
+            // systemd has forgotten all sockets of this name.
+            if let found { _ = ServiceManager.store(descriptor: found, name: name.rawValue) }
         }
         return found
     }
 
-    /// A listening socket: as it was passed, or bound here and given to systemd to keep.
+    /// Opens a listening socket, and gives it to systemd to keep.
     ///
     /// While this process is gone, connections wait in the kept socket's queue, be it over a
     /// restart or a crash: no client is refused. Where nobody keeps it, nothing is lost either.
-    public static func findOrBind(
-        _ name: Name,
-        for address: Address
-    ) async throws -> NIOBSDSocket.Handle {
-        let isPassed = !ServiceManager.listenSockets(named: name.rawValue).isEmpty
-        if let passed = find(name, for: address) { return passed }
+    public static func bind(_ name: Name, to address: Address) async throws -> NIOBSDSocket.Handle {
         let bound =
-            isPassed ? try await bindPatiently(address) : try ListeningSocket.bind(address)
+            passed.isEmpty ? try ListeningSocket.bind(address) : try await bindPatiently(address)
         _ = ServiceManager.store(descriptor: bound, name: name.rawValue)
         return bound
+    }
+
+    /// Closes sockets, here and in systemd: they may be in the way of a socket that is opened next.
+    private static func giveUp(_ descriptors: [Int32], named name: String) {
+        for descriptor in descriptors { close(descriptor) }
+        ServiceManager.forget(name: name)
+        _ = ServiceManager.waitUntilHeard()
     }
 
     /// Binds, again for up to a second while something is in the way: systemd may still be about to

@@ -16,13 +16,13 @@ package final class ChildProcess {
 
     /// Starts a program; its standard streams are files, and it inherits no other descriptor.
     ///
-    /// - Parameter passing: a descriptor that it gets as its number 3 nevertheless.
+    /// - Parameter passing: descriptors that it gets nevertheless, as its numbers from 3 on.
     package init(
         _ program: String,
         _ arguments: [String],
         environment: [String: String],
         input: String = "/dev/null",
-        passing: Int32? = nil,
+        passing: [Int32] = [],
         output: String,
         errors: String
     ) throws {
@@ -33,7 +33,12 @@ package final class ChildProcess {
         posix_spawn_file_actions_addopen(&actions, 0, input, O_RDONLY, 0)
         posix_spawn_file_actions_addopen(&actions, 1, output, flags, 0o644)
         posix_spawn_file_actions_addopen(&actions, 2, errors, flags, 0o644)
-        if let passing { posix_spawn_file_actions_adddup2(&actions, passing, 3) }
+        // Copies above those numbers, so that none is overwritten before its turn.
+        let copies = passing.map { fcntl($0, F_DUPFD_CLOEXEC, Int32(3 + passing.count)) }
+        defer { for copy in copies { close(copy) } }
+        for (place, copy) in copies.enumerated() {
+            posix_spawn_file_actions_adddup2(&actions, copy, Int32(3 + place))
+        }
         Self.keepDescriptorsToOurselves()
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)

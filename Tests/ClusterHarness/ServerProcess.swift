@@ -49,8 +49,8 @@ package final class ServerProcess {
 
     /// Starts the daemon; it is not ready yet.
     ///
-    /// - Parameter passing: a listening socket as systemd passes it, with its name.
-    package func start(passing: (name: String, descriptor: Int32)? = nil) throws {
+    /// - Parameter passing: listening sockets as systemd passes them, with their names.
+    package func start(passing: (name: String, descriptor: Int32)...) throws {
         precondition(process?.poll() != nil || process == nil, "\(program)\(number) runs already")
         // An older one takes its name away when it goes.
         socket = nil
@@ -59,9 +59,9 @@ package final class ServerProcess {
         environment["NOTIFY_SOCKET"] = socket.path
         self.socket = socket
         var command = [try Places.product(program), "--config", settingsFile]
-        if let passing {
-            environment["LISTEN_FDS"] = "1"
-            environment["LISTEN_FDNAMES"] = passing.name
+        if !passing.isEmpty {
+            environment["LISTEN_FDS"] = "\(passing.count)"
+            environment["LISTEN_FDNAMES"] = passing.map { $0.name }.joined(separator: ":")
             // Only the process itself knows the number that it will have.
             command = ["/bin/sh", "-c", "LISTEN_PID=$$ exec \"$@\"", "sh"] + command
         }
@@ -69,7 +69,7 @@ package final class ServerProcess {
             command[0],
             Array(command.dropFirst()),
             environment: environment,
-            passing: passing?.descriptor,
+            passing: passing.map { $0.descriptor },
             output: logFile,
             errors: logFile
         )

@@ -56,6 +56,42 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the right sockets are taken although others before them were closed`()
+            async throws
+        {
+            try await Self.withStoppedBroker("several") { _, broker in
+                let ports = try (0..<4).map { _ in UInt16(try Ports.free()) }
+                let sockets = try ports.map { try RawConnection.listener(port: $0) }
+                defer { for socket in sockets { close(socket) } }
+                try broker.addSetting(Self.listeners(ports[2], ports[3]))
+                try broker.start(
+                    passing: ("clients-gone", sockets[0]),
+                    ("clients-first", sockets[1]),
+                    ("clients-first", sockets[2]),
+                    ("clients-second", sockets[3])
+                )
+                let notify = try await broker.waitUntilReady()
+                #expect(notify.forgotten == ["clients-gone", "clients-first"])
+                #expect(notify.kept.map(\.name) == ["clients-first", "clients"])
+            }
+        }
+
+        @Test func `a listener gets the port that was kept for a later one`() async throws {
+            try await Self.withStoppedBroker("moved") { _, broker in
+                let ports = try (0..<2).map { _ in UInt16(try Ports.free()) }
+                try broker.addSetting(Self.listeners(ports[0], ports[1]))
+                do {
+                    let kept = try RawConnection.listener(port: ports[0])
+                    // As systemd does when it is told to forget the socket.
+                    defer { close(kept) }
+                    try broker.start(passing: ("clients-second", kept))
+                }
+                let notify = try await broker.waitUntilReady()
+                #expect(notify.forgotten == ["clients-second"])
+                #expect(notify.kept.map(\.name) == ["clients", "clients-first", "clients-second"])
+            }
+        }
+
         @Test func `a reload says when it began, and is answered also when it is refused`()
             async throws
         {
@@ -90,6 +126,17 @@ extension ClusterTests {
                 _ = try await broker.stop()
                 try await body(cluster, broker)
             }
+        }
+
+        /// The setting for two more listeners.
+        private static func listeners(_ first: UInt16, _ second: UInt16) -> String {
+            """
+            client_listeners:
+              first:
+                address: 127.0.0.1:\(first)
+              second:
+                address: 127.0.0.1:\(second)
+            """
         }
 
         /// What the broker has given to its service manager, as a descriptor of our own.
