@@ -191,6 +191,22 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a machine and a client of one name both keep their new certificates`()
+            async throws
+        {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--client", "web")
+                _ = try await desk.done("init", "--broker", "1=web")
+                let paths = ["machines/web/server.crt", "clients/web/client.crt"]
+                let old = try paths.map { try desk.certificate($0).serial }
+                _ = try await desk.done("renew", "--new-keys")
+                let new = try paths.map { try desk.certificate($0).serial }
+                let listed = readFile("\(desk.store)/machines/web/client-revoked")
+                for serial in old { #expect(listed.contains(serial)) }
+                for serial in new { #expect(!listed.contains(serial)) }
+            }
+        }
+
         @Test func `a renewal that fails half-way forgets no revocation`() async throws {
             try await onDesk { desk in
                 _ = try await desk.done("init", "--broker", "1=b1", "--days", "10")

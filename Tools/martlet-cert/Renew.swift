@@ -69,9 +69,12 @@ struct Renew: ToolCommand {
         for machine in machines {
             try renewIfDue(machine.name) {
                 try store.provide(machine, isRenewed: true, hasNewKeys: newKeys)
+                // In a turn of its own, a client of that name would revoke what was just made.
+                guard clients.contains(machine.name) else { return }
+                try store.provide(client: machine.name, isRenewed: true, hasNewKey: newKeys)
             }
         }
-        for client in clients {
+        for client in clients where !machines.contains(where: { $0.name == client }) {
             try renewIfDue(client) {
                 try store.provide(client: client, isRenewed: true, hasNewKey: newKeys)
             }
