@@ -46,6 +46,7 @@ extension ClusterTests {
                 }
                 let meant = try await run("cluster", "reassign", "orders-0", "--to", "1")
                 #expect(meant.errors.contains("orders/0 meant?"), "\(meant.report)")
+                #expect(try await run("cluster", "reassign", "a-0", "--cancel").exit == .status(1))
                 let described = try await run("topic", "describe", "orders")
                 #expect(described.output.contains(limit), "\(described.report)")
                 #expect(described.output.contains("retention.ms=604800000\n"))

@@ -127,10 +127,11 @@ struct Reassign: ToolCommand {
         _ client: ClusterClient
     ) async throws -> [(partition: PartitionName, brokers: [Int32]?)] {
         if let partition { return [(PartitionName(topic, partition), target)] }
-        guard let target else {
-            // Only moves that are under way are cancelled.
-            let names = try await client.reassignments().map(\.partition)
-            return names.filter { $0.topic == topic }.map { ($0, nil) }
+        if target == nil {
+            // Only moves that are under way are cancelled. If there is none, the name may be wrong.
+            let all = try await client.reassignments().map(\.partition)
+            let names = all.filter { $0.topic == topic }
+            guard names.isEmpty else { return names.map { ($0, nil) } }
         }
         let partitions: [PartitionDescription]
         do throws(KafkaClientError) {
@@ -138,6 +139,7 @@ struct Reassign: ToolCommand {
         } catch {
             throw error.namingPartition
         }
+        guard let target else { return [] }
         return partitions.map { partition in
             let turn = Int(partition.id) % target.count
             return (
