@@ -94,8 +94,26 @@ final class PendingFetch: WaitingFetch {
             if limits.readsCommitted { coldStart = .now() }
             return readCold(from: 0, bytesMax: bytesMax)
         }
-        guard mayPark, !mustAnswer, bytes < min(limits.bytesMin, bytesMax) else { return answer() }
+        guard mayPark, !mustAnswer, !hasEnough(min(limits.bytesMin, bytesMax)) else {
+            return answer()
+        }
         park(bytesFound: bytes)
+    }
+
+    /// Whether the partitions have the minimum of bytes that the client waits for.
+    ///
+    /// A partition whose next batch does not fit counts with its whole limit, as in Kafka. Answers
+    /// hold only whole batches, so no wait would fill the rest.
+    private func hasEnough(_ bytesMin: Int) -> Bool {
+        guard bytes > 0, bytes < bytesMin else { return bytes >= bytesMin }
+        var counted = 0
+        for (item, partition) in zip(items, partitions) {
+            guard let partition else { continue }
+            let end = limits.readsCommitted ? partition.lastStableOffset : partition.highWatermark
+            let hasMore = (item.endOffset ?? item.offset) < end
+            counted += hasMore ? max(item.bytes, item.bytesMax) : item.bytes
+        }
+        return counted >= bytesMin
     }
 
     private func find(_ place: Int, _ room: Int, isFirst: Bool) -> FetchFind {

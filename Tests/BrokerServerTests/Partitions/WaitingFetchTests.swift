@@ -148,4 +148,20 @@ import Testing
         let both = try fetched()
         #expect(testValues(both?.records) == ["a", "b"])
     }
+
+    @Test func `a fetch does not wait for its minimum if the next batch does not fit`() throws {
+        for value in ["a", "b"] {
+            try commit(value)
+            manual.settle()
+        }
+        let bytes = Int32(testBatch(["a"]).readableBytes + 1)
+        var request = ServingTests.fetchRequest("t", 0, bytesMin: bytes, bytesMax: bytes)
+        request.maxWaitMs = 600_000
+        let first = try #require(try fetch(request))
+        #expect(testValues(first.records) == ["a"])
+
+        request.topics[0].partitions[0].fetchOffset = 1
+        #expect(try fetch(request) == nil, "nothing lies behind the last batch")
+        manual.broker.clients.endWaits()
+    }
 }
