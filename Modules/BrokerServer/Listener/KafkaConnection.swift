@@ -58,7 +58,9 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var wantsRead = false
     private var isInFlushQueue = false
     /// Whether a request is unanswered whose answer may be long.
-    private var awaitsLongAnswer = false
+    private(set) var awaitsLongAnswer = false
+    /// How many OffsetCommit requests are unanswered.
+    private(set) var commitsUnderWay = 0
     /// The request that later ones must not overtake, such as one that is answered in parts.
     private(set) var longSlot: UInt64?
     /// What the quotas have counted for this connection, and whether it has to wait.
@@ -226,26 +228,6 @@ extension KafkaConnection {
     /// Drops a long text: a client may send 32 KiB, and it would count as nobody's memory.
     private static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
 
-    /// Whether a frame may be dispatched, if its answer may be long.
-    ///
-    /// The length is not known before, and a few bytes can ask for gigabytes. So such requests are
-    /// answered one at a time, and only while there is memory for answers.
-    private func mayBegin(_ frame: ByteBuffer) -> Bool {
-        hasLongAnswer(frame) ? !awaitsLongAnswer && broker.memory.mayAnswer(self) : true
-    }
-
-    private func hasLongAnswer(_ frame: ByteBuffer) -> Bool {
-        frame.getInteger(at: frame.readerIndex).map(KafkaRequests.hasLongAnswers) ?? false
-    }
-
-    /// Whether this connection could go on if there were more memory.
-    var lacksMemory: Bool {
-        if let next {
-            return hasLongAnswer(next) && !awaitsLongAnswer && !broker.memory.mayAnswer(self)
-        }
-        return !broker.memory.mayTake(self)
-    }
-
     /// Reads on if that was asked for, or waits for memory.
     private func readOn() {
         guard wantsRead || next != nil, mayDispatch else { return }
@@ -294,6 +276,7 @@ extension KafkaConnection {
             requestBytes += request.memory
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
+            if api == .offsetCommit { commitsUnderWay += 1 }
             reader.itemsLeft = entry.itemsMax
             beginWork()
             defer { endWork(for: clientID) }
@@ -323,6 +306,7 @@ extension KafkaConnection {
     ) {
         requestBytes -= request.memory
         if KafkaRequests.hasLongAnswers(request.api.rawValue) { awaitsLongAnswer = false }
+        if request.api == .offsetCommit { commitsUnderWay -= 1 }
         if request.slot == longSlot { longSlot = nil }
         guard !isClosed else {
             if let answer { drop(answer) }
