@@ -255,7 +255,7 @@ enum LogLines {
     }
 
     static func clusterJoined(_ cluster: ClusterID, _ logger: Logger) {
-        logger.notice("Joined cluster \(cluster)", metadata: id(.clusterCreated))
+        logger.notice("Joined cluster \(cluster)")
     }
 
     static func bootstrapWaits(_ reason: String, _ logger: Logger) {

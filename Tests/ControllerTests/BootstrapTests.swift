@@ -205,6 +205,15 @@ private let two = ClusterID(UniqueID(high: 2, low: 2))
         #expect(start == .founder(ClusterID(using: &again)))
         #expect(clock.now >= .seconds(2))
     }
+
+    @Test func `a controller that joins does not tell the journal of a new cluster`() {
+        let log = LogCapture()
+        var random = Drawn(state: 1)
+        let cluster = ClusterID(using: &random)
+        LogLines.clusterCreated(cluster, log.logger)
+        LogLines.clusterJoined(cluster, log.logger)
+        #expect(log.lines.map { $0.metadata["message-id"] != nil } == [true, false])
+    }
 }
 
 /// Controllers of which one answers only after two seconds.
