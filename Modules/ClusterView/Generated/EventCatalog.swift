@@ -18,18 +18,20 @@ Subject: The daemon waits before it stops, since others would lose a quorum
 It was asked to stop while another member is away, or stops as well. Without both of them, nobody
 could write to what the line above names. It serves on and stops as soon as the other one is back,
 or when the time of stop_wait_ms is over. Bring the other one back (systemctl start brokerd there).
-Members that are asked at the same time stop one after another by themselves. To stop at once nevertheless, ask a second time: systemctl kill -s TERM brokerd. Beforehand,
-martlet cluster can-stop says whether a stop would wait.
+Members that are asked at the same time stop one after another by themselves. To stop at once
+nevertheless, ask a second time: systemctl kill -s TERM @_SYSTEMD_UNIT@
+Beforehand, martlet cluster can-stop says whether a stop would wait.
 -- 4761695b766344d4aeb87a373e507592
 Subject: The daemon has stopped
 The daemon has written everything and ended with status 0.
 Nothing needs to be done. To start it again: systemctl start @_SYSTEMD_UNIT@
 -- 07ffd9ec02f94fa3895e7b372eff4d5b
 Subject: The daemon ends because something failed that it cannot work without
-Status 1: systemd starts the daemon again, some thirty times a minute at most. An address
+Status 1: systemd starts the daemon again, however often that takes. An address
 that it cannot listen on is taken by another process (ss -ltnp) or is not this machine's.
 Status 70: a fault of the program. It is started again; please report the lines above.
-Status 78: the settings are refused. Correct the file, then start the unit again.
+Status 78: the settings are refused, or the cluster refuses this daemon. Correct what the message
+names, then start the unit again.
 -- 5b4537316ae84f58a1c1c10416ed2d60
 Subject: The settings file is refused
 At a start the daemon ends with status 78 and is not restarted; at a reload the old
@@ -42,7 +44,8 @@ until then: systemctl restart @_SYSTEMD_UNIT@
 -- deb58345f90143e195c9933d1d70f816
 Subject: The data directory cannot be used
 A failed write is never tried again and never acknowledged, since the kernel may have
-thrown the data away. The daemon ends with status 74 and is not restarted.
+thrown the data away. The daemon ends with status 74 and is not restarted. If it is a broker
+and not its first data directory, it is started again and goes on without that one.
 "is of format": another version of Martlet has written the data, and this one cannot read it.
 Nothing was changed. Install that version, or a later one, again and start the unit.
 "Read-only file system" at a start: the unit may write below /var/lib/martlet only. For
@@ -99,6 +102,8 @@ two survive none. martlet cluster status shows them.
 Subject: A controller is no member of the controllers any more
 It may be stopped, and its data directory deleted. To add it again, empty the directory
 first, start it, and run martlet cluster add-controller.
+But after martlet cluster replace-controller this is about the lost data only: the controller that
+runs under this number now is a member. Leave it and its data directory alone.
 -- 7610121539d84c2d89061d1839ab5517
 Subject: A broker is online
 It takes part again: its replicas catch up by themselves. Nothing needs to be done.
