@@ -24,7 +24,7 @@ public final class Broker {
     let shard: Shard
     /// The connections of Kafka clients.
     let clients: ClientConnections
-    /// The memory of `clients`: asked for several times with each request.
+    /// A short way to `clients.memory`, which each request needs several times.
     let memory: ClientMemory
     /// Looks after slow connections, and after those that wait for their next turn.
     let watch: ConnectionWatch

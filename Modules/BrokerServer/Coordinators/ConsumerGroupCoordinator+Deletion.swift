@@ -16,7 +16,7 @@ extension ConsumerGroupCoordinator {
 
     /// Answers OffsetDelete, once the offsets are deleted.
     ///
-    /// A partition that does not exist is refused alone; what refuses the whole stands above.
+    /// A partition that does not exist gets an error of its own, and the others go on.
     func offsetDelete(
         _ request: OffsetDeleteRequest,
         _ client: CoordinatorClient,

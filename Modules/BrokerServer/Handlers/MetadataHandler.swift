@@ -39,7 +39,7 @@ enum MetadataHandler {
             atMost: rest(of: confirmationWait, request),
             then: {
                 guard knowsBrokers(broker, request) else { return sendElsewhere(request) }
-                // And so is a successor: a client that heard of none would pause before it asks.
+                // So is a new leader. A client that heard of none would pause before it asks again.
                 broker.metadata.wait(
                     for: { !topics.contains { broker.leaders.isElecting($0) } },
                     atMost: rest(of: electionWait, request),

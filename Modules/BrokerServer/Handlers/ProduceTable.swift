@@ -80,7 +80,7 @@ final class ProduceTable {
         var hasCountedParts = false
         /// The memory that its batches hold.
         var bytes = 0
-        /// Whether that still counts as its client's, though its time is over.
+        /// Whether it has timed out, and `bytes` still count as its client's memory.
         var isOverdue = false
     }
 

@@ -97,7 +97,7 @@ struct KafkaRequest {
     }
 }
 
-/// Why a client's connection is closed; the raw value is the label of the metric.
+/// Why a client's connection is closed.
 enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
     /// The bytes are no Kafka frame.
     case frame(KafkaFrameError)

@@ -120,7 +120,8 @@ extension Partition {
                 ticket,
                 .failed(isBehindAnother ? .notEnoughReplicas : .outOfOrderSequenceNumber)
             )
-        // A producer sends its oldest batch again first. If that is this one, it is taken then.
+        // Only `mayOvertake` gets here. A producer sends its oldest batch again first; if that is
+        // this one, it is taken then.
         case .mayOvertake, .unconfirmed, .accept:
             recentRejections.noteIfOldest(producer)
             produces.end(ticket, .failed(.notEnoughReplicas))

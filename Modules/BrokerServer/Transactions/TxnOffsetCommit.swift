@@ -20,8 +20,8 @@ extension OffsetsTransaction {
 extension Partition {
     /// Lets offsets of a transaction in, as records of one are.
     ///
-    /// What its coordinator cannot say at present, clients ask again; they would look for another
-    /// coordinator of the group if they heard of its own trouble.
+    /// If the transaction's coordinator cannot answer now, the client is told to ask again. After
+    /// that coordinator's own error it would look for another coordinator of the group.
     func confirm(
         _ transaction: OffsetsTransaction,
         completion: @escaping (KafkaError?) -> Void
