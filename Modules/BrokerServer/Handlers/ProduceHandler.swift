@@ -139,7 +139,10 @@ private struct PartitionProduce {
         guard let records = produces.takeRecords(of: part) else {
             return produces.fail(part, .invalidRecord)
         }
-        guard partition.acceptsBatches else {
+        let bytesMax = partition.messageBytesMax
+        // The topic may allow more than the default, and no client repeats what was too large.
+        let isEarly = records.readableBytes > bytesMax && !partition.knowsSettings
+        guard partition.acceptsBatches, !isEarly else {
             // The replica may lead by the time at which the producer's next batch comes.
             let header = records.withUnsafeReadableBytes { RecordBatchHeader($0) }
             if let producer = header.flatMap({ ProducerBatch($0) }) {
@@ -147,7 +150,6 @@ private struct PartitionProduce {
             }
             return produces.fail(part, .notLeaderOrFollower)
         }
-        let bytesMax = partition.messageBytesMax
         let transactionRefusal =
             produces.hasTransaction(part)
             ? nil

@@ -1,3 +1,6 @@
+import Disk
+import InterBrokerProtocol
+import KafkaProtocol
 import Metadata
 import Model
 import Testing
@@ -27,6 +30,37 @@ import Testing
             $0.shard.table.partition("t", 0)?.recordRules.delays?.knowsSettings
         }
         #expect(knows == true)
+        try await broker.stop()
+    }
+
+    @Test func `no message is too large before the settings are known`() async throws {
+        let first = try await TestBroker.start()
+        let configs = ["max.message.bytes": "5000"]
+        try await first.reference.run {
+            $0.topicCreator.create(
+                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
+            )
+        }
+        await first.waitForLeaders(of: "t")
+        let cluster = try await first.reference.run { $0.metadata.cluster }
+        try await first.stop()
+        try first.files.replace(MetadataJournal.name, in: TestBroker.path, with: [])
+        let broker = try await TestBroker.start(
+            after: first,
+            answers: false,
+            change: { $0.messageBytesMax = 1_000 }
+        )
+        let client = try await broker.client()
+        func write(bytes: Int) async throws -> Int16 {
+            let batch = testBatch([String(repeating: "x", count: bytes)])
+            return try await ServingTests.produce(client, "t", batch).errorCode
+        }
+        let notLeader = KafkaError.notLeaderOrFollower.rawValue
+        while try await write(bytes: 1) == notLeader {}
+        #expect(try await write(bytes: 2_000) == notLeader)
+        try await broker.reference.run { TestController(cluster).begin(with: $0) }
+        #expect(try await write(bytes: 2_000) == 0)
+        #expect(try await write(bytes: 6_000) == KafkaError.messageTooLarge.rawValue)
         try await broker.stop()
     }
 }
