@@ -1,4 +1,3 @@
-import KafkaProtocol
 import NIOCore
 
 // Requests that have arrived, and wait for earlier ones or for memory.
@@ -8,7 +7,7 @@ extension KafkaConnection {
     /// The length of an answer is not known before, and a few bytes can ask for gigabytes. So
     /// requests with long answers begin one at a time, and only while there is memory for answers.
     func mayBegin(_ frame: ByteBuffer) -> Bool {
-        hasLongAnswer(frame) ? !waitsForEarlier(frame) && broker.memory.mayAnswer(self) : true
+        !waitsForEarlier(frame) && (!hasLongAnswer(frame) || broker.memory.mayAnswer(self))
     }
 
     /// Whether this connection could go on if there were more memory.
@@ -23,10 +22,9 @@ extension KafkaConnection {
         frame.getInteger(at: frame.readerIndex).map(KafkaRequests.hasLongAnswers) ?? false
     }
 
-    /// Whether a request with a long answer waits until earlier ones are answered.
+    /// Whether a request waits until earlier ones are answered.
     private func waitsForEarlier(_ frame: ByteBuffer) -> Bool {
-        // A consumer that does not wait for its commits must still get their offsets back.
         let key: Int16? = frame.getInteger(at: frame.readerIndex)
-        return awaitsLongAnswer || (commitsUnderWay > 0 && key == ApiKey.offsetFetch.rawValue)
+        return changes.holdBack(key) || (awaitsLongAnswer && hasLongAnswer(frame))
     }
 }

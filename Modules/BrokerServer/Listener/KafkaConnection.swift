@@ -59,8 +59,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var isInFlushQueue = false
     /// Whether a request is unanswered whose answer may be long.
     private(set) var awaitsLongAnswer = false
-    /// How many OffsetCommit requests are unanswered.
-    private(set) var commitsUnderWay = 0
+    /// The unanswered changes for which later requests wait.
+    private(set) var changes = ChangesUnderWay()
     /// The request that later ones must not overtake, such as one that is answered in parts.
     private(set) var longSlot: UInt64?
     /// What the quotas have counted for this connection, and whether it has to wait.
@@ -276,7 +276,7 @@ extension KafkaConnection {
             requestBytes += request.memory
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
-            if api == .offsetCommit { commitsUnderWay += 1 }
+            changes.begin(api)
             reader.itemsLeft = entry.itemsMax
             beginWork()
             defer { endWork(for: clientID) }
@@ -306,7 +306,7 @@ extension KafkaConnection {
     ) {
         requestBytes -= request.memory
         if KafkaRequests.hasLongAnswers(request.api.rawValue) { awaitsLongAnswer = false }
-        if request.api == .offsetCommit { commitsUnderWay -= 1 }
+        changes.end(request.api)
         if request.slot == longSlot { longSlot = nil }
         guard !isClosed else {
             if let answer { drop(answer) }

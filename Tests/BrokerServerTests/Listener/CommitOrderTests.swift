@@ -8,33 +8,58 @@ import Testing
 
 @Suite struct CommitOrderTests {
     @Test func `an OffsetFetch sees the commits that its connection has sent before`() throws {
-        let manual = try ManualBroker()
+        let manual = try start()
         defer { manual.close() }
+        #expect(try offset(behind: [commit(6), commit(7)], manual) == 7)
+    }
+
+    @Test func `an OffsetFetch does not overtake the deletion of its group`() throws {
+        let manual = try start()
+        defer { manual.close() }
+        #expect(try offset(behind: [commit(7)], manual) == 7)
+        var request = DeleteGroupsRequest()
+        request.groupsNames = ["g"]
+        let deletion = TestClient.frame(.deleteGroups, 2, request)
+        #expect(try offset(behind: [deletion], manual) == nil)
+        #expect(try offset(behind: [commit(8), deletion], manual) == nil)
+    }
+
+    private func start() throws -> ManualBroker {
+        let manual = try ManualBroker()
         manual.createTopic("t")
         manual.createTopic(TopicName.consumerOffsets.text)
+        return manual
+    }
+
+    private func commit(_ offset: Int64) -> ByteBuffer {
+        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+        (topic.name, topic.partitions) = ("t", [.init()])
+        topic.partitions[0].committedOffset = offset
+        var commit = OffsetCommitRequest()
+        (commit.groupId, commit.topics) = ("g", [topic])
+        return TestClient.frame(.offsetCommit, 8, commit)
+    }
+
+    /// Sends requests, and asks for the group's offset before they are answered.
+    private func offset(behind requests: [ByteBuffer], _ manual: ManualBroker) throws -> Int64? {
         let client = try manual.connect()
-        for offset: Int64 in [6, 7] {
-            var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-            (topic.name, topic.partitions) = ("t", [.init()])
-            topic.partitions[0].committedOffset = offset
-            var commit = OffsetCommitRequest()
-            (commit.groupId, commit.topics) = ("g", [topic])
-            manual.receive(TestClient.frame(.offsetCommit, 8, commit), on: client)
-        }
+        for request in requests { manual.receive(request, on: client) }
         var fetch = OffsetFetchRequest()
         (fetch.groupId, fetch.topics) = ("g", nil)
         manual.receive(TestClient.frame(.offsetFetch, 7, fetch), on: client)
 
         var splitter = KafkaFrameSplitter()
         var answers: [ByteBuffer] = []
-        for _ in 0..<100 where answers.count < 3 {
+        for _ in 0..<100 where answers.count <= requests.count {
             manual.settle()
             manual.loop.advanceTime(by: .milliseconds(1))
             splitter.append(try manual.answers(on: client))
             while let frame = try splitter.next() { answers.append(frame) }
         }
-        try #require(answers.count == 3)
-        let found = try TestClient.decode(answers[2], .offsetFetch, 7, OffsetFetchResponse.self)
-        #expect(found.topics.first?.partitions.first?.committedOffset == 7)
+        try #require(answers.count == requests.count + 1)
+        let last = answers[requests.count]
+        let found = try TestClient.decode(last, .offsetFetch, 7, OffsetFetchResponse.self)
+        #expect(found.errorCode == 0)
+        return found.topics.first?.partitions.first?.committedOffset
     }
 }
