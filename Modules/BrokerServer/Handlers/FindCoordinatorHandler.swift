@@ -45,13 +45,14 @@ enum FindCoordinatorHandler {
                     isGroup ? .groupAuthorizationFailed : .transactionalIDAuthorizationFailed
                 )
             }
-            guard !key.isEmpty else { return .failure(isGroup ? .invalidGroupID : .invalidRequest) }
+            // As in Kafka, the group without a name can have offsets, though no members.
+            guard isGroup || !key.isEmpty else { return .failure(.invalidRequest) }
             return broker.leaders.coordinator(of: key, in: topic, brokers).map(Result.success)
                 ?? .failure(.coordinatorNotAvailable)
         }
         let areFound: () -> Bool = {
             keys.allSatisfy { key in
-                key.isEmpty || refused.contains(key)
+                (key.isEmpty && !isGroup) || refused.contains(key)
                     || broker.leaders.coordinator(of: key, in: topic, brokers) != nil
             }
         }

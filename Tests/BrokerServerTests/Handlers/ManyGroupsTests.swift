@@ -60,13 +60,25 @@ import Testing
         }
     }
 
+    @Test func `the group without a name has a coordinator, and keeps offsets`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        try #require(try await find([""], client) == [0])
+        await broker.waitForLeaders(of: TopicName.consumerOffsets.text)
+        try await commit(5, in: "", client)
+        #expect(try await fetch([asked("")], client) == [" [5]"])
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test(arguments: [1, 3])
     func `each of many groups gets its own answer, in its place`(shards: Int) async throws {
         let broker = try await TestBroker.start(shards: shards)
         try await broker.createTopic("t")
         let client = try await broker.client()
-        // What is named twice is answered once, and a group needs a name.
-        #expect(try await find(["a", "b", "", "a"], client) == [0, 0, 24])
+        // What is named twice is answered once.
+        #expect(try await find(["a", "b", "a"], client) == [0, 0])
         await broker.waitForLeaders(of: TopicName.consumerOffsets.text)
         for (offset, group) in ["a", "b", "c"].enumerated() {
             try await commit(Int64(offset), in: group, client)
