@@ -7,7 +7,7 @@ import NIOCore
 ///
 /// - Thread: any.
 /// - Invariant: the parts name the same things in the same order. A topic with more partitions than
-///   belong into one part is named in several, and so it is in the answer.
+///   belong into one part is named in several, but only once in the answer.
 struct RequestDivider: Sendable {
     /// Cuts a request's body, of a version, into the bodies of its parts.
     let divide: @Sendable (ByteBuffer, Int16) throws(KafkaCodecError) -> [ByteBuffer]
@@ -100,7 +100,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout ProduceResponse, part) in
-        whole.responses += part.responses
+        whole.responses.add(part.responses, \.partitionResponses, name: \.name)
     }
 
     static let listOffsets = RequestDivider { (request: ListOffsetsRequest) in
@@ -113,7 +113,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout ListOffsetsResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     static let metadata = RequestDivider(isOneByOne: true) { (request: MetadataRequest) in
@@ -136,7 +136,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout OffsetForLeaderEpochResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.topic)
     }
 
     static let describeProducers = RequestDivider(isOneByOne: true) {
@@ -147,7 +147,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout DescribeProducersResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     /// Leaves the topics that have room in one answer, and one more, which its cursor will name.
@@ -173,7 +173,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout OffsetCommitResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     static let txnOffsetCommit = RequestDivider { (request: TxnOffsetCommitRequest) in
@@ -183,7 +183,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout TxnOffsetCommitResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     /// Before version 8 a request names one group and its topics, from then on groups.
@@ -200,7 +200,7 @@ extension RequestDivider {
                 return part
             }
     } join: { (whole: inout OffsetFetchResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
         for group in part.groups {
             guard let last = whole.groups.indices.last, whole.groups[last].groupId == group.groupId
@@ -209,7 +209,7 @@ extension RequestDivider {
                 continue
             }
             // Clients take the last answer for a group as the only one.
-            whole.groups[last].topics += group.topics
+            whole.groups[last].topics.add(group.topics, \.partitions, name: \.name)
             if group.errorCode != 0 { whole.groups[last].errorCode = group.errorCode }
         }
     }
@@ -262,7 +262,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout OffsetDeleteResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
     }
 
@@ -338,7 +338,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout DeleteRecordsResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     static let createAcls = RequestDivider(isOneByOne: true) { (request: CreateAclsRequest) in
@@ -430,7 +430,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout AlterPartitionReassignmentsResponse, part) in
-        whole.responses += part.responses
+        whole.responses.add(part.responses, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
     }
 
@@ -442,7 +442,7 @@ extension RequestDivider {
             return part
         }
     } join: { (whole: inout ListPartitionReassignmentsResponse, part) in
-        whole.topics += part.topics
+        whole.topics.add(part.topics, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
     }
 }
@@ -456,6 +456,28 @@ extension Sequence {
     func once<Key: Hashable>(by key: (Element) -> Key) -> [Element] {
         var seen: Set<Key> = []
         return filter { seen.insert(key($0)).inserted }
+    }
+}
+
+extension Array {
+    /// Adds the topics of a part's answer; one that was cut becomes whole again.
+    ///
+    /// Sarama keeps only the last entry with a topic's name.
+    fileprivate mutating func add<Inner>(
+        _ topics: [Element],
+        _ partitions: WritableKeyPath<Element, [Inner]>,
+        name: (Element) -> String
+    ) {
+        // It may stand anywhere in the part before: refused topics are answered last.
+        let recent = indices.suffix(LongRequests.itemsMax).map { (name(self[$0]), $0) }
+        let places = Dictionary(recent, uniquingKeysWith: { $1 })
+        for topic in topics {
+            if let place = places[name(topic)] {
+                self[place][keyPath: partitions] += topic[keyPath: partitions]
+            } else {
+                append(topic)
+            }
+        }
     }
 }
 

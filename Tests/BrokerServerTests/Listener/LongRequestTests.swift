@@ -14,6 +14,8 @@ import Testing
     /// What becomes of such a request.
     enum Outcome {
         /// It is answered in parts; the function sends it and counts what is answered.
+        ///
+        /// Like Sarama, it takes the last entry of a topic as the only one.
         case answered(@Sendable (TestClient) async throws -> Int)
         /// It is refused, with these words in the journal.
         case refused(ByteBuffer, String)
@@ -160,7 +162,7 @@ import Testing
                 with(ProduceRequest.TopicProduceData.PartitionProduceData()) { $0.index = place }
             }
             return answered(api, request) { (response: ProduceResponse) in
-                response.responses.reduce(0) { $0 + $1.partitionResponses.count }
+                response.responses.last?.partitionResponses.count ?? 0
             }
         case .fetch:
             var request = ServingTests.fetchRequest("absent", 0)
@@ -178,7 +180,7 @@ import Testing
             }
             let request = with(AlterPartitionReassignmentsRequest()) { $0.topics = [topic] }
             return answered(api, request) { (response: AlterPartitionReassignmentsResponse) in
-                response.responses.reduce(0) { $0 + $1.partitions.count }
+                response.responses.last?.partitions.count ?? 0
             }
         default:
             let topic = with(ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics()) {
@@ -206,7 +208,7 @@ import Testing
             }
             let request = with(ListOffsetsRequest()) { $0.topics = [topic] }
             return answered(api, request) { (response: ListOffsetsResponse) in
-                response.topics.reduce(0) { $0 + $1.partitions.count }
+                response.topics.last?.partitions.count ?? 0
             }
         case .deleteRecords:
             typealias Topic = DeleteRecordsRequest.DeleteRecordsTopic
@@ -218,7 +220,7 @@ import Testing
             }
             let request = with(DeleteRecordsRequest()) { $0.topics = [topic] }
             return answered(api, request) { (response: DeleteRecordsResponse) in
-                response.topics.reduce(0) { $0 + $1.partitions.count }
+                response.topics.last?.partitions.count ?? 0
             }
         case .offsetCommit:
             typealias Topic = OffsetCommitRequest.OffsetCommitRequestTopic
@@ -230,7 +232,7 @@ import Testing
             }
             let request = with(OffsetCommitRequest()) { ($0.groupId, $0.topics) = ("g", [topic]) }
             return answered(api, request) { (response: OffsetCommitResponse) in
-                response.topics.reduce(0) { $0 + $1.partitions.count }
+                response.topics.last?.partitions.count ?? 0
             }
         case .txnOffsetCommit:
             typealias Topic = TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
@@ -244,7 +246,7 @@ import Testing
                 ($0.groupId, $0.topics) = ("g", [topic])
             }
             return answered(api, request) { (response: TxnOffsetCommitResponse) in
-                response.topics.reduce(0) { $0 + $1.partitions.count }
+                response.topics.last?.partitions.count ?? 0
             }
         default:
             typealias Group = OffsetFetchRequest.OffsetFetchRequestGroup
@@ -257,7 +259,7 @@ import Testing
             return answered(api, request) { (response: OffsetFetchResponse) in
                 // Clients take the last answer for a group as the only one.
                 guard response.groups.count == 1 else { return 0 }
-                return response.groups[0].topics.reduce(0) { $0 + $1.partitions.count }
+                return response.groups[0].topics.last?.partitions.count ?? 0
             }
         }
     }
@@ -274,7 +276,7 @@ import Testing
             }
             let request = with(OffsetForLeaderEpochRequest()) { $0.topics = [topic] }
             return answered(api, request) { (response: OffsetForLeaderEpochResponse) in
-                response.topics.reduce(0) { $0 + $1.partitions.count }
+                response.topics.last?.partitions.count ?? 0
             }
         case .describeProducers:
             let topic = with(DescribeProducersRequest.TopicRequest()) {
@@ -283,7 +285,7 @@ import Testing
             }
             let request = with(DescribeProducersRequest()) { $0.topics = [topic] }
             return answered(api, request) { (response: DescribeProducersResponse) in
-                response.topics.reduce(0) { $0 + $1.partitions.count }
+                response.topics.last?.partitions.count ?? 0
             }
         default: return .answered(describeTopics)
         }
