@@ -187,7 +187,12 @@ enum KafkaRequests {
             itemsMax: RequestDivider.deletedGroupsMax,
             ConsumerGroupHandlers.deleteGroups
         ),
-        KafkaRequestEntry(.electLeaders, needs: [.cluster(.alter)], RecoveryHandlers.electLeaders),
+        KafkaRequestEntry(
+            .electLeaders,
+            needs: [.cluster(.alter)],
+            itemsMax: LongRequests.partItemsMax,
+            RecoveryHandlers.electLeaders
+        ),
         list(
             .incrementalAlterConfigs,
             .incrementalAlterConfigs,

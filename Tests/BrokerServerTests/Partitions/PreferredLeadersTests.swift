@@ -84,7 +84,8 @@ import Testing
     private func elect(
         _ client: TestClient,
         _ topic: String?,
-        type: Int8 = 0
+        type: Int8 = 0,
+        count: Int32 = 1
     ) async throws -> [(code: Int16, message: String?)] {
         var request = ElectLeadersRequest()
         request.electionType = type
@@ -92,7 +93,7 @@ import Testing
         request.topicPartitions = topic.map {
             var wanted = ElectLeadersRequest.TopicPartitions()
             wanted.topic = $0
-            wanted.partitions = [0]
+            wanted.partitions = Array(0..<count)
             return [wanted]
         }
         let answer = try await client.call(
@@ -105,6 +106,18 @@ import Testing
         return answer.replicaElectionResults.flatMap { topic in
             topic.partitionResult.map { ($0.errorCode, $0.errorMessage) }
         }
+    }
+
+    @Test func `a client may name 1,000 partitions, and is told if they are more`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        let most = try await elect(client, "absent", count: 1_000)
+        #expect(most.count == 1_000)
+        #expect(most.last?.message == "no such partition")
+        let more = try await elect(client, "absent", count: 1_001)
+        #expect(more.last?.message == "a request may name 1000 partitions at most")
+        await client.close()
+        try await broker.stop()
     }
 
     @Test func `a client that asks for preferred leaders hears what became of each`() async throws {
