@@ -4,8 +4,16 @@ import Model
 
 // What holds on all brokers: their settings, those of groups, and the quotas of clients.
 extension ClusterController {
+    /// Kafka's limits for moving replicas, which no broker has.
+    private static let throttles: Set<String> = [
+        "follower.replication.throttled.rate", "leader.replication.throttled.rate",
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+    ]
+
     /// Changes settings of all brokers.
     func alterBrokers(_ change: ConfigChange, validateOnly: Bool) async throws(RequestFailure) {
+        // kafka-reassign-partitions deletes them after every move, also if it has set none.
+        if change.set.isEmpty, Self.throttles.isSuperset(of: change.removed) { return }
         guard change.name.isEmpty else {
             throw RequestFailure(
                 .invalidRequest,

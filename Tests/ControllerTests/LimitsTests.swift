@@ -57,6 +57,22 @@ import Testing
         #expect(world.log.store.metadata.brokerConfigs["log.retention.ms"] == "60000")
     }
 
+    @Test func `the throttles of a broker can be deleted, but not set`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        let keys = [
+            "leader.replication.throttled.rate", "follower.replication.throttled.rate",
+            "replica.alter.log.dirs.io.max.bytes.per.second",
+        ]
+        let results = try await alter(
+            world,
+            ConfigChange(resourceType: 4, name: "1", removed: keys),
+            ConfigChange(resourceType: 4, name: "1", set: [keys[0]: "1"]),
+            ConfigChange(resourceType: 4, name: "1", removed: keys + ["log.retention.ms"])
+        )
+        #expect(results.map(\.errorCode) == [0, 42, 42])
+    }
+
     @Test func `a group is configured before it exists, and what is wrong is refused`() async throws
     {
         let world = await World()
