@@ -3,6 +3,7 @@ import InterBrokerProtocol
 import Metadata
 import Model
 import Raft
+import Security
 
 // Changes of the controllers' own group: adding, replacing and removing controllers.
 extension ClusterController {
@@ -102,6 +103,47 @@ extension ClusterController {
         else { return }
         leaderState?.quorum.transferred = now
         await proposer.transferLeadership(to: node)
+    }
+
+    // MARK: Addresses
+
+    /// Replaces loopback addresses in the metadata once there are controllers on other machines.
+    ///
+    /// A cluster that began on one machine has its first controller there. The others would call
+    /// themselves instead of it.
+    func replaceLoopbackAddresses() {
+        let replicas = store.metadata.controllerReplicas
+        guard replicas.contains(where: { !Self.isLoopback($0.address) }) else { return }
+        for replica in replicas where replica.state == .voting && Self.isLoopback(replica.address) {
+            startTask { await $0.recordOtherAddress(of: replica) }
+        }
+    }
+
+    /// Commits the first address from the settings at which this very replica answers.
+    private func recordOtherAddress(of replica: ControllerReplica) async {
+        guard let leaderState else { return }
+        var addresses = store.addresses(of: replica.id)
+        if replica.id == configuration.id, let own = configuration.address { addresses.append(own) }
+        for address in addresses where !Self.isLoopback(address) {
+            guard let found = await ask(replica.id, at: address, leaderState),
+                found.clusterID == store.clusterID, found.nodeID == replica.node,
+                let directory = found.directoryID,
+                store.metadata.controllerReplicas.contains(replica)
+            else { continue }
+            let placement = ControllerPlacement(
+                id: replica.id,
+                node: replica.node,
+                directoryID: directory,
+                address: address
+            )
+            await commit(.placeController(placement))
+            return
+        }
+    }
+
+    private static func isLoopback(_ address: String) -> Bool {
+        guard let host = Address(address)?.host else { return false }
+        return host == "localhost" || IPAddressBits(host)?.isLoopback == true
     }
 
     // MARK: Requests

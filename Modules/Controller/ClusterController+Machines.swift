@@ -63,6 +63,7 @@ extension ClusterController {
         let others = store.metadata.controllerReplicas.filter { $0.id != configuration.id }
         leaderState?.machines.nextLook = nil
         startTask { await $0.lookAtMachines(of: others) }
+        replaceLoopbackAddresses()
     }
 
     private func lookAtMachines(of others: [ControllerReplica]) async {

@@ -20,6 +20,8 @@ public actor ClusterController {
     public struct Configuration: Sendable {
         /// This controller.
         public var id: ControllerID
+        /// The address that this controller advertises to its peers; none.
+        public var address: String?
         /// How long a broker may be silent before it counts as offline; 3 s.
         public var brokerSilence: Duration = .seconds(3)
         /// How long a data directory that a broker misses may come back before its replicas are

@@ -130,6 +130,7 @@ public final class ControllerDaemon: Sendable {
         _ transport: StreamTransport
     ) -> ClusterController {
         var configuration = ClusterController.Configuration(id: settings.controllerID)
+        configuration.address = settings.advertised.peer.description
         configuration.brokerSilence = settings.brokerSilence
         configuration.missingDirectoryWait = settings.missingDirectoryWait
         configuration.raisesFeatureLevel = settings.autoUpgradeFeatures

@@ -91,6 +91,40 @@ import Testing
         )
     }
 
+    /// The leader knows its own address from what it advertises, and another one's from its list.
+    @Test(arguments: [Int32(1), 2])
+    func `a loopback address is replaced by one where the same controller answers`(id: Int32)
+        async throws
+    {
+        let world = await World()
+        let store = world.log.store
+        let loopback = "127.0.0.1:9190"
+        let others = store.controllers.filter { $0.id != 1 }
+        store.setConfigured(
+            store.controllers.map {
+                $0.id == id ? InterBrokerTarget(id: id, address: loopback) : $0
+            }
+        )
+        world.log.form([1, 2, 3])
+        try await world.settle { store.metadata.controllers.count == 3 }
+        store.setConfigured(others)
+        let stranger = ClusterID(UniqueID(high: 7, low: 7))
+        for (cluster, address) in [(stranger, loopback), (store.clusterID, "c\(id):9190")] {
+            world.brokers.answer(
+                at: "c\(id):9190",
+                ControllerDiscoverResponse(
+                    controllerID: ControllerID(id),
+                    clusterID: cluster,
+                    directoryID: directory(id),
+                    nodeID: node(id)
+                )
+            )
+            try await world.settle(step: .seconds(5)) { true }
+            #expect(store.address(of: ControllerID(id)) == address)
+        }
+        #expect(replicas(world).map(\.node) == [node(1), node(2), node(3)])
+    }
+
     @Test func `a controller that lost its disk is replaced in one step`() async throws {
         let world = try await founded([1, 2, 3])
         world.log.setSilent([node(2)])

@@ -45,6 +45,7 @@ struct World {
         let brokers = self.brokers
         var configuration = ClusterController.Configuration(id: 1)
         configuration.partitionsPerBrokerMax = partitionsPerBrokerMax
+        configuration.address = "c1:9190"
         configuration.brokerSilence = brokerSilence
         let controller = ClusterController(
             configuration,
