@@ -17,7 +17,7 @@ public enum ControllerStart: Equatable, Sendable {
     case founder(ClusterID)
     /// As a replica that was added later: the group's leader sends it the entries.
     case replica(ClusterID, NodeID, members: [ControllerPlace])
-    /// Not yet: an operator has to add it to the cluster.
+    /// Not yet: an operator has to add it to the cluster, or other controllers have to answer.
     case notAdded
 }
 
@@ -56,6 +56,10 @@ public struct ControllerBootstrap: Sendable {
 
     /// The time between two rounds of questions; 200 ms.
     static let interval = Duration.milliseconds(200)
+    /// How long the start of the daemon waits for other controllers; 10 s.
+    ///
+    /// systemd starts the broker of the same machine only afterwards.
+    static let startWaitMax = Duration.seconds(10)
 
     /// Describes a controller, `own`, and all configured ones.
     ///
@@ -80,8 +84,8 @@ public struct ControllerBootstrap: Sendable {
     ///
     /// - Parameter known: the cluster id in the data directory, if this controller ended after it
     ///   had written the id and before it created its group.
-    /// - Parameter waitsForPlace: whether to wait for an operator's command instead of returning
-    ///   `notAdded`.
+    /// - Parameter waitsForPlace: whether to wait for an operator's command, and for other
+    ///   controllers however long they take, instead of returning `notAdded`.
     /// - Throws: `BootstrapRefusal` if it must not start, `CancellationError` if it must stop.
     public func run(
         known: ClusterID? = nil,
@@ -89,6 +93,7 @@ public struct ControllerBootstrap: Sendable {
         random: inout some RandomNumberGenerator
     ) async throws -> ControllerStart {
         var reason = ""
+        let deadline = clock.now + Self.startWaitMax
         while true {
             try Task.checkCancellation()
             switch Self.decide(own, directory, await ask()) {
@@ -106,6 +111,7 @@ public struct ControllerBootstrap: Sendable {
                 return .replica(cluster, place.node, members: members)
             case .refuse(let text): throw BootstrapRefusal(text)
             case .wait(let text):
+                guard waitsForPlace || clock.now < deadline else { return .notAdded }
                 if text != reason { LogLines.bootstrapWaits(text, logger) }
                 reason = text
             case .askFor(let text):

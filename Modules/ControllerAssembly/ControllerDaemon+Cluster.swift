@@ -16,8 +16,8 @@ import Settings
 extension ControllerDaemon {
     /// Bootstraps or joins a cluster unless this directory belongs to one already.
     ///
-    /// A controller that waits to be added by an operator still becomes ready; ``work()`` keeps
-    /// asking.
+    /// A controller that waits to be added by an operator, or for other controllers, still becomes
+    /// ready; ``work()`` keeps asking.
     public func joinCluster() async throws {
         guard try !recovered.get().isRecovered else { return }
         try await begin(try await bootstrap(waitsForPlace: false))

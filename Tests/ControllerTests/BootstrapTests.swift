@@ -214,18 +214,37 @@ private let two = ClusterID(UniqueID(high: 2, low: 2))
         LogLines.clusterJoined(cluster, log.logger)
         #expect(log.lines.map { $0.metadata["message-id"] != nil } == [true, false])
     }
+
+    @Test func `a silent controller does not hold up the start of another one`() async throws {
+        let clock = ManualClock()
+        let bootstrap = ControllerBootstrap(
+            own: InterBrokerTarget(id: 1, address: "c1"),
+            directory: directory(1),
+            controllers: (1...3).map { InterBrokerTarget(id: Int32($0), address: "c\($0)") },
+            communicator: Silent(clock: clock, silence: .seconds(30)),
+            clock: clock,
+            logger: LogCapture().logger
+        )
+        var random = Drawn(state: 1)
+        let first = try await bootstrap.run(known: one, waitsForPlace: false, random: &random)
+        #expect(first == .notAdded)
+        let second = try await bootstrap.run(known: one, waitsForPlace: true, random: &random)
+        #expect(second == .founder(one))
+        #expect(clock.now >= .seconds(30))
+    }
 }
 
-/// Controllers of which one answers only after two seconds.
+/// Controllers of which one answers only after some time.
 private struct Silent: InterBrokerCommunicator {
     let clock: ManualClock
+    var silence = Duration.seconds(2)
 
     func send<Request: InterBrokerRequest>(
         _ request: Request,
         to target: InterBrokerTarget
     ) async throws(InterBrokerError) -> Request.Response {
         let response = ControllerDiscoverResponse(controllerID: ControllerID(target.id))
-        guard target.id != 3 || clock.now >= .seconds(2),
+        guard target.id != 3 || clock.now >= silence,
             let answer = response as? Request.Response
         else { throw .deadlineExceeded(address: target.address) }
         return answer
