@@ -109,7 +109,8 @@ struct Audit: ToolCommand {
             print(printable("\(JournalClock.full(line.time))  \(line.host ?? "-")  \(line.text)"))
             switch line.flaw {
             case nil: break
-            case .missing: print("    MISSING: the controllers know this, and no journal has it")
+            case .missing:
+                print("    MISSING: the controllers know this, and no journal that was read has it")
             case .altered:
                 print("    ALTERED: the journal says: \(printable(line.journalText ?? ""))")
             case .unknown: print("    UNKNOWN: only the journal has this, the controllers do not")

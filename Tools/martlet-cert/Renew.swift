@@ -81,9 +81,13 @@ struct Renew: ToolCommand {
         }
         try store.spread()
         guard count > 0 else { return Terminal.put("nothing is due\n") }
+        // A machine without the new lists would go on believing the former keys.
+        let what =
+            newKeys
+            ? "them and the lists of revoked ones on every machine" : "them on their machines"
         Terminal.put(
             """
-            install them on their machines (martlet cert install DIR), and then: \
+            install \(what) (martlet cert install DIR), and then: \
             systemctl reload brokerd controllerd
 
             """
