@@ -123,7 +123,11 @@ extension ClusterTests {
                         }
                         return true
                     }
-                    let status = try await cluster.untilStatus("3 brokers need attention")
+                    // The status can lag behind the metrics.
+                    let status: String = try await eventually("the status names full disks") {
+                        let status = try await cluster.untilStatus("3 brokers need attention")
+                        return status.contains("the disk is nearly full") ? nil : status
+                    }
                     #expect(status.contains("broker 2: the disk is full: records are refused"))
                     #expect(status.contains("partly down: 2 topics"), "\(status)")
                     #expect(try await !produce(1, to: "kept", cluster))
