@@ -108,12 +108,13 @@ import Testing
                 seed = seed &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
                 return Int(seed >> 33) % below
             }
+            let pattern = (0..<(1 << 20) + 8192).map { UInt8(truncatingIfNeeded: $0 &* 31) }
             for round in 0..<60 {
                 // Some are whole blocks, as the frames of a write-ahead log.
                 let unit = round % 5 == 0 ? 4096 : 1
                 let count = (1 + draw(round % 3 == 0 ? 1 << 20 : 9000) / unit) * unit
                 let position = draw(model.count - count) / unit * unit
-                let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ round) }
+                let bytes = Array(pattern[round..<round + count])
                 try bytes.withUnsafeBytes { all in
                     let cut = draw(count)
                     let parts = [

@@ -135,11 +135,12 @@ import Testing
             for twin in twins {
                 disturb(twin, id, isQuiet ? 24 + choice % 76 : choice, count, step)
             }
-            #expect(twins[0].wire == twins[1].wire)
+            let wires = twins.map(\.wire)
+            #expect(wires[0] == wires[1])
             if random.below(40) == 0 {
                 for id in Self.ids { #expect(twins[0].text(id) == twins[1].text(id)) }
             }
-            guard twins[0].wire == twins[1].wire else { return }
+            guard wires[0] == wires[1] else { return }
         }
         #expect(twins[0].taken == 0 && twins[1].taken > 500, "\(twins[1].taken)")
         #expect(seed % 3 == 0 || twins[0].cluster.texts(1).count > 3, "it was worth something")

@@ -238,7 +238,7 @@ private final class HugePayload: PayloadStorage {
                 term: 4,
                 confState: ConfState(voters: [Messages.us, Messages.them])
             ),
-            data: Payload((0..<20_000_000).map { UInt8(truncatingIfNeeded: $0 &* 7919 >> 3) })
+            data: Payload(Messages.pattern(bytes: 20_000_000))
         )
         let sent = [
             Messages.append([try Messages.batchPayload(bytes: 100)]),

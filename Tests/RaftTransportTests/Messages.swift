@@ -23,6 +23,9 @@ enum Messages {
         return buffer
     }
 
+    /// Many bytes that differ from place to place, made much faster than one by one.
+    static func pattern(bytes: Int) -> [UInt8] { Array(buffer: batch(bytes: bytes)) }
+
     static func batchPayload(bytes: Int, seed: UInt8 = 7) throws -> Payload {
         Payload(try #require(BatchPayload(batch: batch(bytes: bytes, seed: seed))))
     }

@@ -379,7 +379,7 @@ import Testing
     @Test func `a snapshot of many frames arrives whole`() async throws {
         let (first, second) = try await pair()
         let (from, to) = (first.node(), second.node())
-        let bytes = (0..<40_000_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 5) }
+        let bytes = Messages.pattern(bytes: 40_000_000)
         try await first.on { parts in
             var message = Message(type: .snapshot, to: to, from: from, term: 3)
             message.snapshot = Snapshot(

@@ -38,7 +38,8 @@ struct Repository {
     func lines(_ path: String) -> [Substring] {
         let url = root.appendingPathComponent(path)
         guard let text = try? String(contentsOf: url, encoding: .utf8) else { return [] }
-        return text.split(separator: "\n", omittingEmptySubsequences: false)
+        return text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+            .map { Substring($0) }
     }
 
     /// What a Swift file holds; many rules ask for every file, so each is scanned only once.
