@@ -4,22 +4,34 @@ import DaemonAssembly
 import Model
 import NIOCore
 import Settings
+import Synchronization
 
 // The listeners for Kafka clients.
 extension BrokerDaemon {
-    /// Serves clients on all listeners of the settings.
-    func listen(for broker: BrokerReference) async throws {
-        let listeners = settings.allClientListeners
-        // The first one has the name that the socket unit gives to its own.
-        let names = listeners.enumerated().map { place, listener in
+    /// The names of the listeners' sockets; the first is that which the socket unit gives its own.
+    private var socketNames: [PassedSockets.Name] {
+        settings.allClientListeners.enumerated().map { place, listener in
             place == 0 ? PassedSockets.Name.clients : .clients(of: listener.name)
         }
-        PassedSockets.closeOthers(than: Set(names))
-        // Before any is opened: a listener may now have the address that was kept for another one.
-        let passed = zip(names, listeners).map { PassedSockets.find($0, for: $1.address) }
+    }
+
+    /// Takes the passed sockets for clients that fit the settings, and gives up the others.
+    ///
+    /// This comes before anything is bound: any listener, also that for peers or for HTTP, may now
+    /// have the address that was kept for another one.
+    func takeKeptSockets() {
+        PassedSockets.closeOthers(than: Set(socketNames))
+        for (name, listener) in zip(socketNames, settings.allClientListeners) {
+            let socket = PassedSockets.find(name, for: listener.address)
+            keptSockets.withLock { $0[name] = socket }
+        }
+    }
+
+    /// Serves clients on all listeners of the settings.
+    func listen(for broker: BrokerReference) async throws {
         let principals = try settings.readPrincipalRules()
         if let rules = try settings.readTokenRules() { try await broker.believe(rules) }
-        for (place, listener) in listeners.enumerated() {
+        for (name, listener) in zip(socketNames, settings.allClientListeners) {
             let known = ClientListener(
                 name: listener.name,
                 tls: listener.tls,
@@ -29,10 +41,10 @@ extension BrokerDaemon {
             )
             do {
                 let socket: NIOBSDSocket.Handle
-                if let kept = passed[place] {
+                if let kept = keptSockets.withLock({ $0[name] }) {
                     socket = kept
                 } else {
-                    socket = try await PassedSockets.bind(names[place], to: listener.address)
+                    socket = try await PassedSockets.bind(name, to: listener.address)
                 }
                 let channel = try await broker.run { [common] broker in
                     KafkaListener.adopt(socket, broker: broker, on: common.group, as: known)

@@ -24,6 +24,8 @@ public final class BrokerDaemon: Sendable {
     let common: CommonParts<BrokerSettings>
     let recovered = Recovered<Parts>()
     private let clients = Mutex<[any Channel]>([])
+    /// The sockets for clients that systemd has passed, and that fit the settings.
+    let keptSockets = Mutex<[PassedSockets.Name: NIOBSDSocket.Handle]>([:])
     private let status = Mutex(Status())
     /// Whether clients are served.
     var isServing: Bool { status.withLock { $0.isServing } }
@@ -68,6 +70,7 @@ public final class BrokerDaemon: Sendable {
 
     /// Starts the services from top to bottom, and stops them from bottom to top.
     public func run(_ services: [DaemonService]) async -> ExitStatus {
+        takeKeptSockets()
         let exitStatus = await common.run(
             services,
             status: { self.status.withLock { $0.line } },
