@@ -343,7 +343,7 @@ extension Partition: StateMachine {
             producers.dropProposals()
             failDuplicates()
             failConfirmations()
-            mustWakeFetches = old.isLeader
+            if old.isLeader { mustWakeFetches = true }
         }
         if new.isConfirmed, !old.isConfirmed { mustWakeFetches = true }
         groups?.leadershipChanged(new)

@@ -123,6 +123,16 @@ import Testing
         #expect(hurried?.errorCode == error.rawValue)
     }
 
+    @Test func `a wait ends when the leadership changes twice in one turn`() throws {
+        try #require(try fetch(ServingTests.fetchRequest("t", 0, wait: 600_000)) == nil)
+        var lost = leader.partition.leadership
+        (lost.role, lost.leader, lost.isConfirmed) = (.follower, .none, false)
+        leader.partition.leadershipChanged(lost)
+        lost.leader = leader.followers[0]
+        leader.partition.leadershipChanged(lost)
+        #expect(try fetched()?.errorCode == KafkaError.notLeaderOrFollower.rawValue)
+    }
+
     @Test func `a partition that is not here gets its error in a full answer, too`() throws {
         try commit("a")
         manual.settle()
