@@ -9,7 +9,9 @@ enum AuthorizedOperations {
     private static let ofTopic = AccessOperations([
         .read, .write, .create, .delete, .alter, .describe, .describeConfigs, .alterConfigs,
     ])
-    private static let ofGroup = AccessOperations([.read, .delete, .describe])
+    private static let ofGroup = AccessOperations([
+        .read, .delete, .describe, .describeConfigs, .alterConfigs,
+    ])
     private static let ofCluster = AccessOperations([
         .create, .alter, .describe, .clusterAction, .describeConfigs, .alterConfigs,
         .idempotentWrite,

@@ -247,7 +247,7 @@ import Testing
             DescribeGroupsResponse.self
         )
         #expect(groups.groups.map(\.errorCode) == [0])
-        #expect(groups.groups.map(\.authorizedOperations) == [328])
+        #expect(groups.groups.map(\.authorizedOperations) == [3_400])
         try await broker.stop()
     }
 }
