@@ -193,7 +193,8 @@ enum MetadataHandler {
         request.answer { response.write(to: &$0, version: request.version) }
     }
 
-    private static func topics(
+    /// The topics of the answer; `errors` says why some were not created.
+    static func topics(
         _ broker: Broker,
         _ brokers: BrokersAtListener,
         _ request: KafkaRequest,
@@ -214,6 +215,8 @@ enum MetadataHandler {
                 if let info = broker.metadata.topic(named: name) {
                     return describe(info, broker, brokers)
                 }
+                // It was deleted while all topics were listed in parts.
+                if request.isOfAllTopics { return nil }
                 let isValid = TopicName(name) != nil
                 let error = errors[name] ?? broker.unknownTopicError
                 return unknown(name, isValid ? error : .invalidTopicException)

@@ -1,5 +1,4 @@
 import KafkaProtocol
-import Model
 import NIOCore
 
 /// Cuts a request that names too many things into several of the same API, and makes their answers
@@ -313,6 +312,7 @@ extension RequestDivider {
         }
     } join: { (whole: inout CreateTopicsResponse, part) in
         whole.topics += part.topics
+        whole.throttleTimeMs = max(whole.throttleTimeMs, part.throttleTimeMs)
     }
 
     static let deleteTopics = RequestDivider(isOneByOne: true) { (request: DeleteTopicsRequest) in
@@ -329,6 +329,7 @@ extension RequestDivider {
             }
     } join: { (whole: inout DeleteTopicsResponse, part) in
         whole.responses += part.responses
+        whole.throttleTimeMs = max(whole.throttleTimeMs, part.throttleTimeMs)
     }
 
     static let deleteRecords = RequestDivider(isOneByOne: true) { (request: DeleteRecordsRequest) in
@@ -409,6 +410,7 @@ extension RequestDivider {
         }
     } join: { (whole: inout CreatePartitionsResponse, part) in
         whole.results += part.results
+        whole.throttleTimeMs = max(whole.throttleTimeMs, part.throttleTimeMs)
     }
 
     static let alterClientQuotas = RequestDivider(isOneByOne: true) {
@@ -479,21 +481,4 @@ extension Array {
             }
         }
     }
-}
-
-/// A thing that a request names, to be compared with the others that it names.
-struct NamedReference: Hashable {
-    var name: String?
-    var id = UniqueID.zero
-    var type: Int8 = 0
-}
-
-extension MetadataRequest.MetadataRequestTopic {
-    /// The topic that is meant.
-    var reference: NamedReference { NamedReference(name: name, id: topicId) }
-}
-
-extension DescribeConfigsRequest.DescribeConfigsResource {
-    /// The resource that is meant.
-    var reference: NamedReference { NamedReference(name: resourceName, type: resourceType) }
 }

@@ -1,0 +1,57 @@
+import KafkaProtocol
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+/// An answer that is made in parts says what it would say in one piece.
+@Suite struct JoinedAnswerTests {
+    @Test func `the wait for a quota is told although a later part met it`() throws {
+        try expectLongestWait(.createTopics, 6, \CreateTopicsResponse.throttleTimeMs)
+        try expectLongestWait(.deleteTopics, 5, \DeleteTopicsResponse.throttleTimeMs)
+        try expectLongestWait(.createPartitions, 3, \CreatePartitionsResponse.throttleTimeMs)
+    }
+
+    private func expectLongestWait<Response: KafkaMessage>(
+        _ divider: RequestDivider,
+        _ version: Int16,
+        _ wait: WritableKeyPath<Response, Int32>
+    ) throws {
+        let parts = [Int32(0), 700, 0].map { milliseconds in
+            var part = Response()
+            part[keyPath: wait] = milliseconds
+            return RequestDivider.body(part, version)
+        }
+        var reader = KafkaReader(try divider.join(parts, version))
+        let whole = try Response(reading: &reader, version: version)
+        #expect(whole[keyPath: wait] == 700)
+    }
+
+    @Test func `a topic that is deleted while all are listed is left out`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        let client = try manual.connect()
+        let part = KafkaRequest(
+            api: .metadata,
+            version: 12,
+            correlationID: 1,
+            clientID: "",
+            connection: try client.pipeline.syncOperations.handler(type: KafkaConnection.self),
+            slot: 0,
+            memory: 0,
+            arrival: .now(),
+            isOfAllTopics: true
+        )
+        var body = MetadataRequest()
+        body.topics = ["gone", "t"].map { name in
+            var topic = MetadataRequest.MetadataRequestTopic()
+            topic.name = name
+            return topic
+        }
+        let brokers = part.brokers(of: manual.broker)
+        let topics = MetadataHandler.topics(manual.broker, brokers, part, body, [:])
+        #expect(topics.map(\.name) == ["t"])
+    }
+}
