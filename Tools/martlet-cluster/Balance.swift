@@ -31,15 +31,18 @@ struct Balance: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
+            // Asked before the plan: a move that ends in between may have been left out of it.
+            var isCopying = try await Self.isCopying(client)
             let plan = try await client.plan(.copies)
             if isDryRun, output.isJSON(cluster) { return try Terminal.put(json: PlanJSON(plan)) }
-            guard plan.moveCount > 0 else { return print("the cluster is balanced") }
+            guard plan.moveCount > 0 else { return Self.printEnd(isCopying: isCopying) }
             await Plan.show(plan, client)
             guard !isDryRun else { return }
             // Every round makes a new plan: the cluster may have changed, and the moves that are
             // over count as load.
             var stuck: Set<PartitionName> = []
             while true {
+                isCopying = try await Self.isCopying(client)
                 let next = try await client.plan(.copies, movesMax: Self.roundMax)
                 let moves = next.moves.filter { !stuck.contains($0.partition) }
                 guard !moves.isEmpty else { break }
@@ -55,8 +58,18 @@ struct Balance: ToolCommand {
                     advice: "The others are balanced. Run this again when nothing is wrong there."
                 )
             }
-            print("the cluster is balanced")
+            Self.printEnd(isCopying: isCopying)
         }
+    }
+
+    /// Whether partitions are getting new copies; a plan leaves these out.
+    private static func isCopying(_ client: ClusterClient) async throws -> Bool {
+        try await client.reassignments().contains { !$0.adding.isEmpty }
+    }
+
+    private static func printEnd(isCopying: Bool) {
+        guard isCopying else { return print("the cluster is balanced") }
+        print("partitions that are still getting copies were left out: run this again later")
     }
 }
 
