@@ -180,10 +180,13 @@ extension RaftManager {
     }
 
     /// Hands leaderships to replicas with room, where enough others have some to go on.
+    ///
+    /// Groups with the brokers' own records move only when these are refused here, too.
     private func moveLeadersToRoom(from storage: StorageDirectory) {
         for replica in table.replicas
         where replica.storage === storage && replica.leadership.isConfirmed
-            && (replica.stateMachine.holdsClientRecords || replica.id == .metadata)
+            && (replica.stateMachine.holdsClientRecords || replica.id == .metadata
+                || !replica.takesOwnRecords)
         {
             let roomy = replica.voters.filter { hasRoom(on: $0, for: replica) }
             guard replica.hasRoomOnMajority,

@@ -175,6 +175,18 @@ import Testing
         #expect(leader.failure == nil)
     }
 
+    @Test func `a leader that refuses the daemons' own records hands over`() throws {
+        let (cluster, old) = try started()
+        for host in cluster.hosts { host.machines[1001]?.holdsClientRecords = false }
+        let replica = try #require(cluster.replica(old))
+        fill(old)
+        replica.propose(batch(String(repeating: "x", count: 200_000)), .committed) { _ in }
+        #expect(cluster.run(ticks: 40) { !replica.takesOwnRecords })
+        #expect(cluster.run { cluster.leaders().first.map { $0 !== old } ?? false })
+        let new = try #require(cluster.leaders().first)
+        #expect(cluster.replica(new)?.takesOwnRecords == true)
+    }
+
     @Test func `states at the ends of old segments are saved as soon as there is room`() throws {
         let cluster = HostCluster(hosts: 1)
         cluster.keepsRecords = true
