@@ -52,6 +52,7 @@ struct Checkpoint: Equatable, Sendable {
         _ directory: DirectoryID,
         path: String
     ) throws(RaftLogError) {
+        guard bytes.count >= 20 else { return nil }
         do {
             var head = ByteReader(bytes)
             guard try head.take(UInt64.self) == Self.magic else { return nil }

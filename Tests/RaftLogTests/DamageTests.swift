@@ -288,6 +288,24 @@ import Testing
         }
     }
 
+    @Test(arguments: [0, 7, 15] as [UInt64], [0, 1])
+    func `one checkpoint that ends in its head is harmless`(size: UInt64, place: Int) throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        try harness.append(log, term: 3, [makeBatch(), makeBatch()], commit: 1)
+        try harness.close()
+        let seen = try SeenGroup(reading: log, harness)
+        let paths = Checkpoint.names.map { "\(Harness.root)/\($0)" }
+        let copy = harness.files.copy()
+        try copy.open(paths[place], .write).truncate(to: size)
+        let both = copy.copy()
+        let found = try Harness(copy)
+        let group = try #require(found.groups[1001])
+        #expect(try SeenGroup(reading: group, found) == seen)
+        try both.open(paths[1 - place], .write).truncate(to: size)
+        #expect(throws: RaftLogError.self) { try Harness(both) }
+    }
+
     @Test func `a flipped bit in the directory's identity is refused`() throws {
         let harness = try Harness()
         try harness.create(1001)
