@@ -355,7 +355,7 @@ wal_files: 4
 # unit: bytes, KiB, MiB, GiB | default: 64MiB | 1MiB to 64GiB
 tail_cache_bytes: 64MiB
 
-# Size at which a partition begins a new segment.
+# Size at which a partition begins new files. Retention and compaction go by a topic's segment.bytes.
 # unit: bytes, KiB, MiB, GiB | default: 1GiB | 1MiB to 1GiB
 segment_bytes: 1GiB
 
