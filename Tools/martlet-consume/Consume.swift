@@ -17,6 +17,9 @@ struct Consume: ToolCommand {
             printed when it has ended. --exit does not wait for that: it stops where the open \
             transaction begins, and says so. --uncommitted prints all records at once.
 
+            --from -N begins N offsets before the end of each partition. With transactions, \
+            compaction or delays not every offset has a record, so fewer may be printed, or none.
+
             --format knows %t topic, %p partition, %o offset, %T time in ms, %k key, %v value, \
             %K and %S their lengths (-1 for null), %h headers, %% percent, and \\n, \\r, \\t, \\0 \
             and \\xHH. A null is printed as nothing.
