@@ -23,6 +23,7 @@ public struct ReassignmentWatch {
     /// Where its copies were wanted; nil where a move was cancelled.
     public let brokers: [Int32]?
     private var unclearLooks = 0
+    private var hasSeenOtherOrder = false
     private var looksWithoutLeader = 0
 
     /// A move that is not listed in this many polls in a row was replaced by another one.
@@ -49,7 +50,13 @@ public struct ReassignmentWatch {
         isSurveyed: Bool
     ) -> State {
         guard let move else {
-            if Set(found.replicas) == Set(brokers ?? found.replicas) { return .finished }
+            guard let brokers, brokers != found.replicas else { return .finished }
+            if Set(brokers) == Set(found.replicas) {
+                // The order changes when the move ends, and the description may be older than that.
+                if hasSeenOtherOrder { return .finished }
+                hasSeenOtherOrder = true
+                return .unclear
+            }
             unclearLooks += 1
             return unclearLooks < Self.unclearLooksMax ? .unclear : .overruled
         }

@@ -28,9 +28,16 @@ import Testing
         let before = found(on: [1, 2, 3])
         #expect(watch.look(Self.move, before, isSurveyed: false) == .ongoing(Self.move))
         #expect(watch.look(nil, before, isSurveyed: false) == .unclear)
-        #expect(watch.look(nil, found(on: [4, 3, 2]), isSurveyed: false) == .finished)
+        #expect(watch.look(nil, found(on: [2, 3, 4]), isSurveyed: false) == .finished)
         var cancelled = ReassignmentWatch(Self.name, to: nil)
         #expect(cancelled.look(nil, before, isSurveyed: false) == .finished)
+    }
+
+    @Test func `copies in another order are looked at once more`() {
+        var watch = ReassignmentWatch(Self.name, to: [3, 1, 2])
+        let unordered = found(on: [2, 3, 1])
+        #expect(watch.look(nil, unordered, isSurveyed: false) == .unclear)
+        #expect(watch.look(nil, unordered, isSurveyed: false) == .finished)
     }
 
     @Test func `copies that stay elsewhere were moved by somebody else`() {
