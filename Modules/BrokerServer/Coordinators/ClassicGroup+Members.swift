@@ -103,16 +103,16 @@ extension ClassicGroup {
     }
 
     private mutating func expireSessions(_ now: CoordinatorTime) {
-        var expired: [String] = []
+        var expired: [ClassicGroupMember] = []
         for member in members.indices where members[member].deadline <= now.uptime {
             if members[member].isWaiting {
                 renew(member, now)
             } else {
-                expired.append(members[member].id)
+                expired.append(members[member])
             }
         }
         guard !expired.isEmpty else { return }
-        remove(expired)
+        remove(expired, lateFor: .heartbeat)
         rebalanceAfterRemoval(now)
     }
 
@@ -122,7 +122,7 @@ extension ClassicGroup {
         guard state == .completingRebalance || state == .stable else { return }
         let silent = members.filter { !$0.hasSynced }
         guard !silent.isEmpty else { return }
-        remove(silent.map(\.id))
+        remove(silent, lateFor: .rebalance)
         rebalanceAfterRemoval(now)
     }
 }

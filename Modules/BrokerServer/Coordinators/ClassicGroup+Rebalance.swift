@@ -48,7 +48,7 @@ extension ClassicGroup {
     }
 
     private mutating func completeJoin(_ now: CoordinatorTime) {
-        remove(members.filter { $0.join == nil && $0.instanceID == nil }.map(\.id))
+        remove(members.filter { $0.join == nil && $0.instanceID == nil }, lateFor: .rebalance)
         if !members.isEmpty, !electLeaderAmongJoined() {
             // Only static members, none of which is back: their sessions decide.
             rebalanceDeadline = now.uptime + rebalanceTimeout
@@ -110,6 +110,16 @@ extension ClassicGroup {
         answerSync(member, SyncAnswer(error: .unknownMemberID))
         members.remove(at: member)
         if leader == memberID { leader = members.first?.id }
+    }
+
+    /// Takes members out of the list that have missed a deadline.
+    mutating func remove(_ late: [ClassicGroupMember], lateFor reason: LateMember.Reason) {
+        guard !late.isEmpty else { return }
+        let removed = late.map {
+            LateMember(id: $0.id, clientID: $0.clientID, host: $0.clientHost, reason: reason)
+        }
+        actions.append(.noteRemoval(removed))
+        remove(late.map(\.id))
     }
 
     /// Takes many members out of the list at once.

@@ -70,6 +70,8 @@ enum ClassicGroupAction: Equatable, Sendable {
     case answerSync(WaitingRequestID, SyncAnswer)
     /// Write the group's record; `ClassicGroup.stored` must be called with the number afterwards.
     case store(StoredClassicGroup, StoreID)
+    /// Tell the journal of members that have missed a deadline.
+    case noteRemoval([LateMember])
 }
 
 /// The number of a write that a group waits for.

@@ -131,6 +131,7 @@ final class ConsumerGroupCoordinator {
         let logger = logger
         partition.loaded = { BrokerLogLines.loadedGroups(of: $0, logger) }
         partition.lackedRoom = { BrokerLogLines.noRoom(forGroup: $1, in: $0, logger) }
+        partition.removedLate = { BrokerLogLines.removed($0, fromGroup: $1, logger) }
         partitions[number] = partition
         return partition
     }
@@ -243,14 +244,13 @@ extension BrokerLogLines {
     }
 
     static func noRoom(forGroup group: String, in partition: OffsetsPartition, _ logger: Logger) {
-        func name(_ id: String) -> String { String(id.unicodeScalars.prefix(255)).debugDescription }
         let topic = TopicName.consumerOffsets.text
-        let largest = partition.largestGroups(5).map { "\(name($0.id)) (\($0.bytes) bytes)" }
+        let largest = partition.largestGroups(5).map { "\(quoted($0.id)) (\($0.bytes) bytes)" }
         logger.warning(
             """
             The groups of \(topic)-\(partition.partition) hold too much: new members or offsets of \
-            group \(name(group)) are refused. There are \(partition.store.groups.count) groups, \
-            of \(partition.settings.groupsMax) at most; the largest: \
+            group \(quoted(group)) are refused. There are \(partition.store.groups.count) \
+            groups, of \(partition.settings.groupsMax) at most; the largest: \
             \(largest.joined(separator: ", ")). Delete groups that nobody needs, or raise \
             offsets_partition_memory_bytes
             """,

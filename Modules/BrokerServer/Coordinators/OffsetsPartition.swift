@@ -35,6 +35,10 @@ final class OffsetsPartition {
     var loaded: (OffsetsPartition) -> Void = { _ in }
     /// Called when a group had no room to grow; once in ten minutes at most.
     var lackedRoom: (OffsetsPartition, _ group: String) -> Void = { _, _ in }
+    /// Called when members were removed for a missed deadline; once a second at most.
+    var removedLate: ([LateMember], _ group: String) -> Void = { _, _ in }
+    /// When that may be called again.
+    var nextRemovalNote = NIODeadline.distantPast
     /// What all groups hold together.
     var room = GroupRoom()
 
@@ -365,6 +369,7 @@ extension OffsetsPartition {
                 write([.group(id, image)]) { [weak self] error in
                     self?.stored(store, error, of: id)
                 }
+            case .noteRemoval(let members): noteRemoval(of: members, from: id)
             }
         }
     }

@@ -10,6 +10,7 @@ struct ClassicGroupDriver {
     var uptime: NIODeadline = .uptimeNanoseconds(1_000_000_000_000)
     var joins: [WaitingRequestID: JoinAnswer] = [:]
     var syncs: [WaitingRequestID: SyncAnswer] = [:]
+    var late: [LateMember] = []
     /// Writes that the group asked for and that were not answered.
     var stores: [(image: StoredClassicGroup, id: StoreID)] = []
     /// Whether writes succeed at once.
@@ -63,6 +64,7 @@ struct ClassicGroupDriver {
             case .store(let image, let id):
                 stores.append((image, id))
                 if storesAtOnce { answerStore(nil) }
+            case .noteRemoval(let members): late += members
             }
         }
     }

@@ -114,6 +114,7 @@ struct ClassicGroupRebalanceTests {
         #expect(driver.heartbeat(leader) == nil)
         driver.wait(.seconds(6))
         #expect(driver.group.members.map(\.id) == [leader])
+        #expect(driver.late.map(\.id) == [follower] && driver.late.first?.reason == .heartbeat)
         #expect(driver.heartbeat(follower) == .unknownMemberID)
         #expect(driver.heartbeat(leader) == .rebalanceInProgress)
     }
@@ -131,6 +132,7 @@ struct ClassicGroupRebalanceTests {
         #expect(driver.joins[ticket]?.generation == 3)
         #expect(driver.joins[third.ticket]?.generation == 3)
         #expect(driver.heartbeat(follower) == .unknownMemberID)
+        #expect(driver.late.map(\.id) == [follower] && driver.late.first?.reason == .rebalance)
     }
 
     @Test func `a member that joins and never syncs is thrown out`() {

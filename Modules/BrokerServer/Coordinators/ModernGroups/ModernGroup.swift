@@ -143,12 +143,20 @@ struct ModernGroup: Sendable {
         return records
     }
 
-    /// Lets time pass: takes members out that were silent or too slow.
-    mutating func expire(_ now: CoordinatorTime) {
-        guard nextExpiry <= now.uptime else { return }
-        let expired = members.filter { $0.value.deadline <= now.uptime }.keys
-        remove(expired.sorted(), now)
+    /// Lets time pass: takes members out that were silent or too slow, and returns them.
+    mutating func expire(_ now: CoordinatorTime) -> [LateMember] {
+        guard nextExpiry <= now.uptime else { return [] }
+        let expired = members.filter { $0.value.deadline <= now.uptime }.sorted { $0.key < $1.key }
+        remove(expired.map(\.key), now)
         nextExpiry = members.values.map(\.deadline).min() ?? .distantFuture
+        return expired.map { id, member in
+            LateMember(
+                id: id,
+                clientID: member.subscription.clientID,
+                host: member.subscription.clientHost,
+                reason: member.sessionEnd <= now.uptime ? .heartbeat : .rebalance
+            )
+        }
     }
 }
 

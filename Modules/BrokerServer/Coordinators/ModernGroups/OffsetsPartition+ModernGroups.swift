@@ -230,7 +230,10 @@ extension OffsetsPartition {
         guard modernWakeAt <= now.uptime else { return }
         modernWakeAt = .distantFuture
         for live in modern.values {
-            if live.group.wakeAt <= now.uptime { change(live) { $0.expire($1.now) } }
+            if live.group.wakeAt <= now.uptime {
+                let late = change(live) { $0.expire($1.now) }
+                noteRemoval(of: late, from: live.group.id)
+            }
             modernWakeAt = min(modernWakeAt, live.group.wakeAt)
         }
     }

@@ -50,6 +50,8 @@ import Testing
     }
 
     @Test func `members that are silent or keep what they should give up are taken out`() throws {
+        var late: [String: LateMember.Reason] = [:]
+        driver.table.removedLate = { members, _ in late[members[0].id] = members[0].reason }
         try driver.answer(Driver.joining("slow"))
         try driver.answer(Driver.joining("b"))
         try driver.beat("slow", owned: all)
@@ -63,6 +65,7 @@ import Testing
         #expect(driver.group?.state == .stable)
         driver.wait(milliseconds: 1)
         #expect(driver.group?.state == .empty)
+        #expect(late == ["slow": .rebalance, "b": .heartbeat])
     }
 
     @Test func `the epoch before a lost answer is accepted, and no other`() throws {
