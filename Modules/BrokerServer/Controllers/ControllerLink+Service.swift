@@ -99,6 +99,9 @@ extension ControllerLink {
         }
     }
 
+    /// A leader that was replaced may answer with older metadata until it notices: not this often.
+    private static let olderAnswersMax = 10
+
     /// Sends a heartbeat; true if the next one is to list the groups.
     private func beat(of broker: BrokerReference, withGroups: Bool) async throws -> Bool {
         let session = configuration.registration.session
@@ -131,7 +134,10 @@ extension ControllerLink {
             {
                 BrokerLogLines.leaderShowsNoKey(leaderAddress, logger)
             }
+            olderAnswers = answer.metadataVersion < request.metadataVersion ? olderAnswers + 1 : 0
+            let hasForgotten = olderAnswers > Self.olderAnswersMax
             try await broker.run { broker in
+                if hasForgotten { broker.shard.shared.limits.troubles.note(.olderControllers) }
                 // An older leader tells no time.
                 let time = answer.unixMilliseconds ?? broker.shard.unixMilliseconds
                 broker.shard.compareClock(with: time, ofBrokers: answer.brokersMilliseconds)

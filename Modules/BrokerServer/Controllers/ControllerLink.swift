@@ -72,6 +72,8 @@ public actor ControllerLink {
     private var full: Set<String> = []
     /// Whether this run of the process is registered with the current leader.
     var isRegistered = false
+    /// How many heartbeats in a row were answered with older metadata than this broker has.
+    var olderAnswers = 0
     private let lastStanding = Mutex(ClusterHealth.Controllers.led)
 
     /// Makes a link; `run` does its regular work for a broker.

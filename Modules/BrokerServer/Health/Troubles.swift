@@ -21,6 +21,8 @@ enum Trouble: Equatable, Sendable {
     case compaction(topic: String, partition: Int32)
     /// The broker's own certificates for these purposes have expired.
     case certificates([String])
+    /// The controllers lack changes of the metadata that this broker has got from them.
+    case olderControllers
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -31,6 +33,7 @@ enum Trouble: Equatable, Sendable {
         case connections
         case compaction
         case certificate
+        case olderControllers = "older_controllers"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -45,6 +48,7 @@ enum Trouble: Equatable, Sendable {
         case .connections: .connections
         case .compaction: .compaction
         case .certificates: .certificate
+        case .olderControllers: .olderControllers
         }
     }
 
@@ -71,6 +75,7 @@ enum Trouble: Equatable, Sendable {
         case .certificates(let purposes):
             "its \(purposes.joined(separator: " and its ")) certificate "
                 + "\(purposes.count == 1 ? "has" : "have") expired"
+        case .olderControllers: "the controllers have forgotten changes that this broker knows"
         }
     }
 
@@ -98,6 +103,10 @@ enum Trouble: Equatable, Sendable {
             "Its log grows meanwhile. The broker's journal says why; a cleaning needs free room "
                 + "on the disk."
         case .certificates: CertificateReport.renewalAdvice
+        case .olderControllers:
+            "They seem to run on an older copy of their data. Change no topics now. Stop all "
+                + "controllers, move their data directories away, and begin again from what the "
+                + "brokers know: martlet cluster recover-controllers"
         }
     }
 }

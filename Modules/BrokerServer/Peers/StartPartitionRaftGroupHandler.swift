@@ -38,7 +38,7 @@ struct StartPartitionRaftGroupHandler: InterBrokerRequestHandler {
 extension Shard {
     /// Starts a replica; a repeated order for one that runs with these members is a success.
     ///
-    /// The broker's own copy of the metadata is not asked: it may lag behind the order.
+    /// The broker's own copy of the metadata does not decide: it may lag behind the order.
     func start(
         _ request: StartPartitionRaftGroupRequest,
         _ id: RequestID,
@@ -53,6 +53,11 @@ extension Shard {
         switch self.identity(of: request) {
         case .success(let made): identity = made
         case .failure(let refusal): return completion(.failure(refusal))
+        }
+        // Only controllers that have forgotten a topic give one of its groups to another.
+        if let known = shared.metadata.partition(identity.group), known.topicID != identity.topicID
+        {
+            shared.limits.troubles.note(.olderControllers)
         }
         if let running = table.partition(of: request.raftGroupID) {
             let isReplay =

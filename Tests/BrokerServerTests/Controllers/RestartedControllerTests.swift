@@ -48,6 +48,33 @@ import Testing
         ) async -> [Result<Request.Response, InterBrokerError>] { [] }
     }
 
+    @Test func `a controller that stays behind the broker needs attention`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("orders")
+        let troubles = try await broker.reference.run { $0.shard.shared.limits.troubles }
+        let files = MemoryFiles()
+        try files.makeDirectory("/state")
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.open(
+            directory: "/state",
+            broker: 1,
+            files: files,
+            executor: executor
+        )
+        var configuration = ControllerLink.Configuration.ofFirstBroker()
+        configuration.heartbeatInterval = .milliseconds(5)
+        let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
+            Leader()
+        }
+        let work = Task { await link.run(for: broker.reference) }
+        defer { work.cancel() }
+        try await eventually("it is noticed") { troubles.current() == [.olderControllers] }
+        work.cancel()
+        await work.value
+        try await broker.stop()
+        executor.stop()
+    }
+
     @Test func `a controller in a new epoch hears all leaders again`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("orders", partitions: 2)

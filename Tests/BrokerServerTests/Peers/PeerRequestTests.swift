@@ -1,6 +1,7 @@
 import InterBroker
 import InterBrokerProtocol
 import LogCapture
+import Metadata
 import Model
 import NIOCore
 import Raft
@@ -96,6 +97,20 @@ import Testing
         changed.nodeMembers["\(NodeID(owner: 2, incarnation: 1))"] = "127.0.0.1:9292"
         #expect(error(await start(broker, changed, id: other)) == "Raft group already running")
         #expect(try await broker.reference.run { $0.shard.table.count } == 1)
+        try await broker.stop()
+    }
+
+    @Test func `a group that is given to a second topic shows older controllers`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("orders")
+        let (group, troubles) = try await broker.reference.run {
+            ($0.metadata.partition("orders", 0)?.group, $0.shard.shared.limits.troubles)
+        }
+        #expect(troubles.current().isEmpty)
+        var request = try await order(broker, group: try #require(group))
+        request.topicID = TopicID(UniqueID(high: 77, low: 77))
+        _ = await start(broker, request)
+        #expect(troubles.current() == [.olderControllers])
         try await broker.stop()
     }
 
