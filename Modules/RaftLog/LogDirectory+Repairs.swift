@@ -89,11 +89,27 @@ extension LogDirectory {
             let row = found.row.completed(by: entry)
         else { return [] }
         let stored = try? reader.stored(from: entry.index, count: 1, in: span)[0]
-        return try store.rewrite(
+        let rows = try store.rewrite(
             [LoggedEntry(row: row, payload: entry.payload)],
             withRows: stored?.flags.contains(.damaged) ?? true,
             writer.segments
         )
+        return rows.filter { !isStillDamaged($0, in: span, of: store) }
+    }
+
+    /// Whether the disk does not give back a batch that was just written again.
+    ///
+    /// Other payloads are not read back: each new attempt would make the side file longer.
+    private func isStillDamaged(
+        _ row: EntryRow,
+        in span: GroupView.Span,
+        of store: GroupStore
+    ) -> Bool {
+        guard !row.flags.contains(.side) else { return false }
+        do throws(RaftLogError) { _ = try scrubReader(store).payload(of: row, in: span) } catch {
+            if case .entryDamaged = error { return true }
+        }
+        return false
     }
 
     /// Marks an entry as damaged, so that the next start knows it without reading all of it.

@@ -75,7 +75,7 @@ extension LogDirectory {
     public var coldReadCount: UInt64 { writer.options.metrics.coldReads.value }
 
     /// A reader of what the disk holds now: nothing of it was read before.
-    private func scrubReader(_ store: GroupStore) -> SegmentReader {
+    func scrubReader(_ store: GroupStore) -> SegmentReader {
         let files = FileCache(files: writer.files, countMax: 4, mode: .scan)
         return SegmentReader(view: store.view.withLock { $0 }, files: files)
     }

@@ -124,6 +124,21 @@ import Testing
         #expect(place == nil)
     }
 
+    @Test func `a batch is repaired only when it can be read back`() throws {
+        let harness = try started()
+        let entry = try harness.readAll(try #require(harness.groups[1001]))[5]
+        let log = try path(".log", harness)
+        harness.files.flipBit(of: log, at: 450 * 8)
+        harness.files.failRead(path: log)
+        for repaired in [0, 1] {
+            let rows = Box<[EntryRow]>()
+            harness.directory.repair(1001, [entry]) { rows.set($0) }
+            harness.run()
+            #expect(rows.value?.count == repaired)
+        }
+        #expect(try scrub(harness).findings == [])
+    }
+
     @Test func `a long batch is read in parts`() throws {
         let harness = try Harness()
         let log = try harness.create(1001)
