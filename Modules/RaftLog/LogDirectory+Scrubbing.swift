@@ -21,6 +21,8 @@ public struct ScrubbedSlice: Sendable {
     public internal(set) var bytes: Int
     /// What was wrong at the end of the stretch; nil if nothing was.
     public internal(set) var finding: Finding?
+    /// The file of the state with which the log begins, if it is damaged; told at the end only.
+    public internal(set) var damagedFirstState: String?
 }
 
 /// Scrubbing: everything that lies on disk is read now and then, so that damage is found while
@@ -101,7 +103,9 @@ extension LogDirectory {
         var slice = ScrubbedSlice(next: scrub.place, bytes: scrub.bytes)
         switch end {
         case .enough: break
-        case .finished: slice.next = nil
+        case .finished:
+            slice.next = nil
+            slice.damagedFirstState = try damagedFirstState(store, reader.view)
         case .doubt:
             // What was being written or removed just then is no damage: so it is looked at again.
             var again = scrubReader(store)
@@ -112,6 +116,22 @@ extension LogDirectory {
             if segment != again.view.span(holding: index)?.id { slice.finding = nil }
         }
         return slice
+    }
+
+    /// The file of the state with which a log begins, if it is there and not whole.
+    ///
+    /// A log that begins with a snapshot, or behind hidden entries, needs no such file.
+    private func damagedFirstState(
+        _ store: GroupStore,
+        _ view: GroupView
+    ) throws(RaftLogError) -> String? {
+        let (start, states) = (view.start, statePoints(store))
+        let path = states.path(start.index)
+        guard start.index > 0, view.snapshot?.point != start, writer.files.kind(of: path) != nil,
+            try states.read(start.index) == nil
+        else { return nil }
+        // The log may have got a new beginning meanwhile.
+        return writer.files.kind(of: path) == nil ? nil : path
     }
 
     /// Reads a stretch of what cleaning has left before the log's first entry.

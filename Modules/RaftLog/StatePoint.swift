@@ -63,7 +63,7 @@ struct StatePointFiles {
         return names.compactMap(index).sorted(by: >)
     }
 
-    private func path(_ index: LogIndex) -> String {
+    func path(_ index: LogIndex) -> String {
         "\(directory)/\(SnapshotFile.name(index, ending))"
     }
 

@@ -139,6 +139,25 @@ import Testing
         #expect(try scrub(harness).findings == [])
     }
 
+    @Test func `a damaged state at the beginning of a log is found`() throws {
+        let harness = try Harness()
+        _ = try StatePointTests.fill(harness, segments: 2)
+        try StatePointTests.trim(harness, below: 6)
+        func found() throws -> String? {
+            let done = Box<Result<ScrubbedSlice, RaftLogError>>()
+            harness.directory.scrub(1001, from: ScrubPlace(before: 0), through: 8, bytesMax: 9999) {
+                done.set($0)
+            }
+            harness.run()
+            return try #require(done.value).get().damagedFirstState
+        }
+        harness.files.flipBit(of: try path("8.state", harness), at: 80)
+        #expect(try found() == nil, "nothing depends on a later one")
+        let first = try path("4.state", harness)
+        harness.files.flipBit(of: first, at: 80)
+        #expect(try found() == first)
+    }
+
     @Test func `a long batch is read in parts`() throws {
         let harness = try Harness()
         let log = try harness.create(1001)
