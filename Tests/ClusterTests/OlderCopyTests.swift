@@ -84,6 +84,7 @@ extension ClusterTests {
                         in: cluster.directory
                     )
                     try #require(accepted.isSuccess, "\(accepted.report)")
+                    #expect(accepted.report.contains("would outvote it"))
                     // Once accepted it is the broker's directory like any other.
                     for _ in 0..<2 {
                         try broker.start()

@@ -27,6 +27,13 @@ struct AcceptCopy: ToolCommand {
     @Flag(help: "Do not ask.")
     var yes = false
 
+    private static let warning = """
+        Warning: do not do this for most copies of a partition while another broker has
+        a newer one, even if that broker is away. The older copies would outvote it, and
+        the logs would differ from then on. Start with empty directories instead, and
+        use martlet topic recover.
+        """
+
     func perform() async throws {
         let files = RealFiles()
         guard AcceptedCopies.isPossible(in: directory, files) else {
@@ -39,6 +46,7 @@ struct AcceptCopy: ToolCommand {
         do {
             let lock = try files.lock(directory)
             defer { lock.release() }
+            Terminal.say(Self.warning)
             guard yes || Terminal.confirm("Lose what was written since this copy was made?") else {
                 throw ToolFailure(.refused, "nothing was changed")
             }
