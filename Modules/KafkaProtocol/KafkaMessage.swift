@@ -20,7 +20,7 @@ public enum KafkaCodecError: Error, Equatable, Sendable {
     case badLength
     /// A variable-length integer of more than 32 bits.
     case badVarint
-    /// Text that is not UTF-8, has more than 30 combining marks in a row, or too much beside ASCII.
+    /// Text that is not UTF-8, has more than 30 combining marks in a row, or is beyond a limit.
     case badText
     /// Bytes are left behind the last field.
     case trailingBytes

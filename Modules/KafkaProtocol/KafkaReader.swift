@@ -16,6 +16,13 @@ public struct KafkaReader {
     ///
     /// All texts of more than 60 bytes count against it.
     public var nonASCIIBytesLeft = Int.max
+    /// The limit for long texts that stand before an array, such as a topic's name; bytes.
+    ///
+    /// Such a text is sent once, but may be hashed or copied for each element. So what it has
+    /// beyond 255 bytes counts once for each of them, and 16 times if the text is not ASCII.
+    public var repeatedTextBytesLeft = Int.max
+    /// What an element costs of that, for the texts of the structures that it stands in.
+    private var textBytesPerElement = 0
 
     /// Reads from the buffer's readable bytes.
     public init(_ buffer: ByteBuffer) { self.buffer = buffer }
@@ -105,7 +112,21 @@ public struct KafkaReader {
     @inline(never)
     public mutating func readNullableString(flexible: Bool) throws(KafkaCodecError) -> String? {
         guard let length = try readLength(flexible: flexible, isText: true) else { return nil }
-        return try readText(length)
+        let text = try readText(length)
+        if length > Self.freeTextBytes {
+            let weight = text.utf8.allSatisfy { $0 < 0x80 } ? 1 : 16
+            textBytesPerElement += (length - Self.freeTextBytes) * weight
+        }
+        return text
+    }
+
+    /// So much of a text may be repeated without a limit: more than any topic's name has.
+    private static let freeTextBytes = 255
+
+    private mutating func repeatTexts(times: Int) throws(KafkaCodecError) {
+        guard textBytesPerElement > 0 else { return }
+        guard times <= repeatedTextBytesLeft / textBytesPerElement else { throw .badText }
+        repeatedTextBytesLeft -= times * textBytesPerElement
     }
 
     private mutating func readText(_ length: Int) throws(KafkaCodecError) -> String {
@@ -209,10 +230,15 @@ public struct KafkaReader {
     ) throws(KafkaCodecError) -> [Element]? {
         guard let count = try readLength(flexible: flexible, isText: false) else { return nil }
         try take(items: count)
+        try repeatTexts(times: count)
+        let outerTextBytes = textBytesPerElement
         var result: [Element] = []
         // A count is only a claim; elements in memory are larger than their bytes.
         result.reserveCapacity(min(count, 256))
-        for _ in 0..<count { result.append(try element(&self)) }
+        for _ in 0..<count {
+            result.append(try element(&self))
+            textBytesPerElement = outerTextBytes
+        }
         return result
     }
 

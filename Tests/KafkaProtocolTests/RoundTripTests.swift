@@ -228,6 +228,28 @@ import Testing
         #expect(throws: KafkaCodecError.badText) { try reader.readString(flexible: true) }
     }
 
+    @Test func `a long name counts once for each of its own partitions`() throws {
+        func read(_ topics: [(name: String, partitions: Int32)]) throws {
+            var request = OffsetFetchRequest()
+            request.topics = topics.map {
+                var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+                topic.name = $0.name
+                topic.partitionIndexes = Array(0..<$0.partitions)
+                return topic
+            }
+            var writer = KafkaWriter()
+            request.write(to: &writer, version: 7)
+            var reader = KafkaReader(writer.buffer)
+            reader.repeatedTextBytesLeft = 32
+            _ = try OffsetFetchRequest(reading: &reader, version: 7)
+        }
+        let free = String(repeating: "a", count: 255)
+        try read([(free + "a", 32), (free, 1_000)])
+        try read([(free + "é", 1)])
+        #expect(throws: KafkaCodecError.badText) { try read([(free + "a", 32), (free + "b", 1)]) }
+        #expect(throws: KafkaCodecError.badText) { try read([(free + "é", 2)]) }
+    }
+
     @Test func `text that is likely is read like any other`() throws {
         for flexible in [false, true] {
             var writer = KafkaWriter()

@@ -278,6 +278,10 @@ extension KafkaConnection {
             if entry.hasLongAnswers { awaitsLongAnswer = true }
             changes.begin(api)
             reader.itemsLeft = entry.itemsMax
+            // A member may have a long pattern and many partitions; the pattern is used only once.
+            if api != .consumerGroupHeartbeat {
+                reader.repeatedTextBytesLeft = LongRequests.repeatedTextBytesMax
+            }
             beginWork()
             defer { endWork(for: clientID) }
             do { try entry.handle(broker, request, &reader) } catch {

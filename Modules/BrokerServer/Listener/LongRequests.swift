@@ -21,6 +21,10 @@ final class LongRequests {
     /// The same for a whole request, which is decoded at once: an element may take only a byte or
     /// two there, and a hundred in memory.
     static let wholeItemsMax = 400_000
+    /// The limit for long names in a request, counted once for each partition that they come with.
+    ///
+    /// Each part gets a copy of such a name, and handlers hash it for each partition.
+    static let repeatedTextBytesMax = 4 << 20
     /// How long the loop looks after others before the next part begins.
     private static let pause = TimeAmount.microseconds(100)
     /// After a part that took longer, the pause is as long as the part was.

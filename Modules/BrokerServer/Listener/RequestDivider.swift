@@ -24,11 +24,10 @@ struct RequestDivider: Sendable {
     ) {
         self.isOneByOne = isOneByOne
         self.divide = { (body, version) throws(KafkaCodecError) -> [ByteBuffer] in
-            let whole: Request = try Self.message(
-                body,
-                version,
-                itemsMax: LongRequests.wholeItemsMax
-            )
+            var reader = KafkaReader(body)
+            reader.itemsLeft = LongRequests.wholeItemsMax
+            reader.repeatedTextBytesLeft = LongRequests.repeatedTextBytesMax
+            let whole = try Request(reading: &reader, version: version)
             return divide(whole).map { Self.body($0, version) }
         }
         self.join = { (answers, version) throws(KafkaCodecError) -> ByteBuffer in
@@ -41,11 +40,9 @@ struct RequestDivider: Sendable {
 
     private static func message<Message: KafkaMessage>(
         _ body: ByteBuffer,
-        _ version: Int16,
-        itemsMax: Int = .max
+        _ version: Int16
     ) throws(KafkaCodecError) -> Message {
         var reader = KafkaReader(body)
-        reader.itemsLeft = itemsMax
         return try Message(reading: &reader, version: version)
     }
 

@@ -170,6 +170,22 @@ import Testing
         #expect(broker.log.texts.contains { $0.contains(words) }, "\(broker.log.texts)")
         try await broker.stop()
     }
+
+    /// The first request is read by its handler; the second one would be cut into parts.
+    @Test(arguments: [500, 5_000] as [Int32])
+    func `a very long name with many partitions is refused`(partitions: Int32) async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+        topic.name = String(repeating: "t", count: 30_000)
+        topic.partitionIndexes = Array(0..<partitions)
+        var request = OffsetFetchRequest()
+        request.topics = [topic]
+        try await client.push(TestClient.frame(.offsetFetch, 7, request))
+        try await client.waitForClose()
+        #expect(broker.log.texts.contains { $0.contains("badText") }, "\(broker.log.texts)")
+        try await broker.stop()
+    }
 }
 
 // MARK: Pipelined requests
