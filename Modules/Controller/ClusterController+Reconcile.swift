@@ -6,7 +6,11 @@ import Model
 // Orders to brokers: everything in the plan that is not in progress and does not wait for a retry.
 extension ClusterController {
     /// Compares the metadata with what brokers report, and sends the orders that follow.
-    func reconcile() {
+    ///
+    /// A plan looks at all partitions. So while a request commits topic after topic, only ticks
+    /// make one, and the orders for many topics go out together.
+    func reconcile(isTick: Bool = false) {
+        guard isTick || topicRequestCount == 0 else { return }
         let now = clock.now
         let hasChanged = leaderState?.awaited.update(
             from: store.metadata,

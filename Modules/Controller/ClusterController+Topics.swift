@@ -17,6 +17,7 @@ extension ClusterController {
         var results: [CreatedTopic] = []
         var seen: Set<String> = []
         let doubled = request.topics.filter { !seen.insert($0.name).inserted }.map(\.name)
+        topicRequestCount += 1
         for topic in request.topics {
             do throws(RequestFailure) {
                 if doubled.contains(topic.name) {
@@ -36,6 +37,7 @@ extension ClusterController {
                 )
             }
         }
+        topicRequestCount -= 1
         endPlacing()
         guard !request.validateOnly else { return ControllerCreateTopicsResponse(topics: results) }
         await waitForLeaders(&results, until: deadline)
@@ -164,9 +166,11 @@ extension ClusterController {
     ) async throws(Refusal) -> ControllerDeleteTopicsResponse {
         _ = try requireLeaderState()
         var results: [DeletedTopic] = []
+        topicRequestCount += 1
         for reference in request.topics {
             results.append(await delete(reference, force: request.force ?? false))
         }
+        topicRequestCount -= 1
         if results.contains(where: { $0.errorCode == 0 }) {
             leaderState?.needsPlan = true
             reconcile()

@@ -133,6 +133,8 @@ public actor ClusterController {
     /// Requests that wait until another request has placed its topics.
     private var isPlacing = false
     private var placementQueue: [CheckedContinuation<Void, Never>] = []
+    /// How many requests are creating or deleting topics, one after another.
+    var topicRequestCount = 0
     /// The plan that was asked for last; the next one waits for it.
     var lastPlan: Task<ControllerBalanceClusterResponse, Never>?
 
@@ -361,7 +363,7 @@ public actor ClusterController {
         watchControllers()
         watchFeatures()
         watchMachines()
-        reconcile()
+        reconcile(isTick: true)
         push()
         checkWaiters()
         metrics.reconcilerPending.set(leaderState.orders.openCount)

@@ -32,6 +32,28 @@ import Testing
         #expect(ids(1...3).allSatisfy { world.brokers[$0].starts == 3 })
     }
 
+    @Test func `the topics of one request are started together, and stopped together`()
+        async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        await world.finishTasks()
+        let controller = world.controller
+        let topics = (1...20).map { NewTopic(name: "t\($0)", partitions: 1, replicationFactor: 3) }
+        _ = try await controller.createTopics(
+            ControllerCreateTopicsRequest(topics: topics, timeoutMs: 0)
+        )
+        await world.finishTasks()
+        #expect(world.brokers.hosted(1).count == 20)
+        #expect(world.capture.texts.count { $0.hasPrefix("Starting Raft groups for") } == 1)
+        let request = ControllerDeleteTopicsRequest(
+            topics: topics.map { TopicReference(name: $0.name) }
+        )
+        _ = try await world.whileTicking { try await controller.deleteTopics(request) }
+        #expect(world.brokers.hosted(1).isEmpty)
+        #expect(world.capture.texts.count { $0.hasPrefix("Stopping Raft groups for") } == 1)
+    }
+
     @Test func `a topic is answered as soon as leaders are known, without the broker that is down`()
         async throws
     {
