@@ -301,7 +301,7 @@ transaction_max_timeout_ms: 900000
 transactional_id_expiration_minutes: 10080
 
 # How many delayed messages, retries and dead letters may wait in all replicas of this broker. Each takes
-# about 50 bytes of memory; a half message counts as ten, and each full 4 KiB of a message as one more.
+# 50 to 100 bytes of memory; a half message counts as ten, and each full 4 KiB of a message as one more.
 # Above it, the partitions that this broker leads refuse further ones. See martlet-delays(7).
 # default: 5000000 | 1000 to 20000000
 delayed_messages_max: 5000000
