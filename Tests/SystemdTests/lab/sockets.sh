@@ -110,6 +110,11 @@ sed -i 's/^  client: 0.0.0.0:9093/  client: 127.0.0.1:9093/' /etc/martlet/broker
 t "and back" systemctl restart brokerd
 eq "at the first try" "$(p NRestarts brokerd)" "$restarts"
 sed -i 's/^  client: 127.0.0.1:9093/  client: 127.0.0.1:9092/' /etc/martlet/brokerd.yaml
+# The HTTP listener is bound first, long before those for clients.
+sed -i 's/^  http: 127.0.0.1:9644/  http: 127.0.0.1:9093/' /etc/martlet/brokerd.yaml
+t "HTTP gets the port that was kept for clients" systemctl restart brokerd
+eq "it listens there" "$(ss -Hltn 'sport = :9093' | wc -l)" 1
+sed -i 's/^  http: 127.0.0.1:9093/  http: 127.0.0.1:9644/' /etc/martlet/brokerd.yaml
 systemctl stop brokerd
 systemctl reset-failed
 
