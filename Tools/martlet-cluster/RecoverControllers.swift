@@ -67,6 +67,10 @@ struct RecoverControllers: ToolCommand {
             throw ToolFailure(.refused, "\(settings.dataDirectory): \(error)")
         }
         print("\(settings.dataDirectory) is written: start it with systemctl start controllerd")
+        print(
+            "If controllers have run on an older copy of their data, restart the brokers then, one "
+                + "after the other: partitions that were forgotten come back with their records."
+        )
     }
 
     private func requireEmpty(_ path: String, _ files: RealFiles) throws {

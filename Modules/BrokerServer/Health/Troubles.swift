@@ -106,7 +106,8 @@ enum Trouble: Equatable, Sendable {
         case .olderControllers:
             "They seem to run on an older copy of their data. Change no topics now. Stop all "
                 + "controllers, move their data directories away, and begin again from what the "
-                + "brokers know: martlet cluster recover-controllers"
+                + "brokers know: martlet cluster recover-controllers. Then restart the brokers, "
+                + "one after the other."
         }
     }
 }

@@ -111,6 +111,7 @@ import Testing
         request.topicID = TopicID(UniqueID(high: 77, low: 77))
         _ = await start(broker, request)
         #expect(troubles.current() == [.olderControllers])
+        #expect(troubles.current().first?.advice.contains("restart the brokers") == true)
         try await broker.stop()
     }
 
