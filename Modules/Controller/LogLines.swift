@@ -82,7 +82,8 @@ enum LogLines {
         logger.error(
             """
             Broker \(replica.node.broker) does not run its replica of \(partition) (Raft group \
-            \(replica.group)), which was started before: its data directory has lost it. If the \
+            \(replica.group)), which was started before: its data directory has lost it, or \
+            controllers with older data have stopped it. Restart the broker first. If the \
             partition has no leader, martlet topic recover \(partition) goes on from the best \
             copy; if none is left, --empty lets it begin again without records
             """,
