@@ -256,6 +256,10 @@ extension Broker {
         if rights.follow(metadata.cluster.accessRules) { clients.endWaits() }
         guard change.isContinued else { return pullMetadata() }
         journal?.append(change.frames)
+        if change.frames.first?.kind == .snapshot {
+            // Now this broker knows just what the controllers know, as after their recovery.
+            shard.shared.limits.troubles.end(.olderControllers)
+        }
         metrics.metadataVersion.set(Int(clamping: metadata.version.rawValue))
         shard.follow(deletedTopics: change.deletedTopics)
     }

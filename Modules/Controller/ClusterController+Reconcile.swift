@@ -37,7 +37,6 @@ extension ClusterController {
         let starts = plan.starts.filter { mayOrder($0.replica) }
         let purges = plan.purges.filter { mayOrder($0.replica) }
         let unknown = plan.unknown.filter { mayOrder($0.replica) }
-        for order in unknown { LogLines.unknownGroupStopped(order.replica, logger) }
         startPartitionRaftGroups(starts)
         stopPartitionRaftGroups(purges + unknown)
         addCopies()
@@ -183,7 +182,10 @@ extension ClusterController {
         if !outcome.failed.isEmpty {
             LogLines.stopsFailed(outcome.failed.count, on: target, outcome.reason, logger)
         }
-        for replica in outcome.done { leaderState?.tracker.stopped(replica) }
+        for replica in outcome.done {
+            leaderState?.tracker.stopped(replica)
+            if !purged.contains(replica) { LogLines.unknownGroupStopped(replica, logger) }
+        }
         let confirmed = outcome.done.filter { purged.contains($0) }
         let isRecorded: Bool
         if confirmed.isEmpty {

@@ -33,6 +33,7 @@ extension ClusterController {
             info.replica($0.node)?.isStarted == true && !Self.isOnlyLearner($0, info)
         }
         do throws(RequestFailure) {
+            if request.emptyAt != nil || request.recovers { try Self.requireNoneStopped(answers) }
             if let offset = request.emptyAt {
                 try await empty(info, in: asked, answers, at: offset, leaderState)
             } else if request.recovers {
@@ -86,6 +87,16 @@ extension ClusterController {
     private static func isOnlyLearner(_ copy: PartitionCopy, _ info: PartitionInfo) -> Bool {
         guard let state = copy.state else { return info.replica(copy.node)?.joins == true }
         return state.isVoter == false && state.lastIndex == 0
+    }
+
+    /// Throws if a copy is only stopped: a recovery would delete its records.
+    private static func requireNoneStopped(_ copies: [PartitionCopy]) throws(RequestFailure) {
+        for copy in copies where copy.refusal == Refusal.replicaStopped.description {
+            throw RequestFailure(
+                .invalidRequest,
+                "broker \(copy.node.broker) has a copy that is only stopped: restart that broker"
+            )
+        }
     }
 
     /// Throws if copies are being moved away that would not be replaced.

@@ -70,6 +70,7 @@ extension ClusterController {
             )
         }
         try Self.requireMajorities(assignments, metadata)
+        try requireUnusedGroupIDs()
         // The topic with the groups' offsets is needed even on full brokers.
         if !valid.name.isInternal { try placing.checkCapacity(for: assignments, in: metadata) }
         var created = CreatedTopic(
@@ -107,6 +108,27 @@ extension ClusterController {
                 """
                 A majority of the \(brokers.count) copies of partition \(partition) must be alive: \
                 broker \(away.sorted().map { "\($0)" }.joined(separator: ", ")) is away.
+                """
+            )
+        }
+    }
+
+    /// Throws if a broker runs a group whose number the metadata have yet to give out.
+    ///
+    /// A new partition with that number would take the other's replicas for its own.
+    private func requireUnusedGroupIDs() throws(RequestFailure) {
+        let metadata = store.metadata
+        for broker in metadata.onlineBrokers {
+            // What is in two lists is ordered to stop, and leaves them when the broker obeys.
+            guard let report = leaderState?.tracker.report(of: broker.id),
+                let last = report.hosted.last, last.group >= metadata.nextGroupID,
+                report.before?.last == last, report.suspects.last != last
+            else { continue }
+            throw RequestFailure(
+                .invalidRequest,
+                """
+                Broker \(broker.id) runs partitions that the controllers have forgotten: they seem \
+                to run on an older copy of their data. See martlet cluster doctor.
                 """
             )
         }
@@ -282,6 +304,7 @@ extension ClusterController {
             )
         }
         try Self.requireMajorities(assignments, metadata)
+        try requireUnusedGroupIDs()
         try placing.checkCapacity(for: assignments, in: metadata)
         guard !validateOnly else { return }
         let creation = PartitionCreation(

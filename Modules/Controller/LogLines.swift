@@ -83,7 +83,7 @@ enum LogLines {
             """
             Broker \(replica.node.broker) does not run its replica of \(partition) (Raft group \
             \(replica.group)), which was started before: its data directory has lost it, or \
-            controllers with older data have stopped it. Restart the broker first. If the \
+            controllers with older data have stopped it (then restart the broker). If the \
             partition has no leader, martlet topic recover \(partition) goes on from the best \
             copy; if none is left, --empty lets it begin again without records
             """,

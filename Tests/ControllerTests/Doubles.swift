@@ -362,6 +362,7 @@ extension FakeBrokers.Broker {
             version = max(version, push.version)
             return MetadataChangedResponse(metadataVersion: version)
         case let recovery as RecoverReplicaRequest:
+            guard !kept.contains(recovery.group) else { throw .replicaStopped }
             guard let state = held[recovery.group] else { throw Refusal("not running") }
             if let term = recovery.continueAfter { alone[recovery.group] = term }
             return state

@@ -32,6 +32,16 @@ import Testing
         return try await world.controller.recoverPartition(request).message
     }
 
+    @Test func `a copy that is only stopped is not given up`() async throws {
+        let (world, home) = try await started()
+        world.brokers.change(home) { $0.kept = [1001] }
+        #expect(try await empty(world).contains("only stopped"))
+        let request = RecoverPartitionRequest(topicName: "orders", partitionID: 0, recovers: true)
+        let answer = try await world.controller.recoverPartition(request)
+        #expect(answer.message.contains("only stopped"))
+        #expect(try info(world).origin == nil)
+    }
+
     @Test func `a copy that answers, is silent or is away is not given up`() async throws {
         let (world, home) = try await started()
         world.brokers.change(home) { broker in

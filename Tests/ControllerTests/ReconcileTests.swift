@@ -21,7 +21,26 @@ import Testing
         try await world.heartbeat(2, withGroups: true)
         try await world.settle { world.brokers.hosted(2).isEmpty }
         #expect(world.brokers[2].kept == [4711])
-        #expect(world.capture.texts.contains { $0.contains("Raft group 4711") })
+        try await world.settle { world.capture.texts.contains { $0.contains("Raft group 4711") } }
+    }
+
+    @Test func `the number of a forgotten group that runs is not given out again`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        world.brokers.change(2) { broker in
+            broker.groups[4711] = NodeID(owner: 2, incarnation: 1)
+            // The order to stop it fails.
+            broker.isUp = false
+        }
+        for _ in 0..<2 { try await world.heartbeat(2, withGroups: true) }
+        let topic = NewTopic(name: "orders", partitions: 1, replicationFactor: 1)
+        let answer = try await world.controller.createTopics(
+            ControllerCreateTopicsRequest(topics: [topic], timeoutMs: 0)
+        )
+        #expect(answer.topics.map(\.errorCode) == [KafkaError.invalidRequest.rawValue])
+        world.brokers.change(2) { $0.isUp = true }
+        try await world.settle { world.brokers.hosted(2).isEmpty }
+        #expect(try await world.createTopic("orders").errorCode == 0)
     }
 
     @Test func `a list that names a replica twice, or another broker's, does no harm`()

@@ -67,10 +67,7 @@ struct RecoverControllers: ToolCommand {
             throw ToolFailure(.refused, "\(settings.dataDirectory): \(error)")
         }
         print("\(settings.dataDirectory) is written: start it with systemctl start controllerd")
-        print(
-            "If controllers have run on an older copy of their data, restart the brokers then, one "
-                + "after the other: partitions that were forgotten come back with their records."
-        )
+        print("Should partitions stay without a leader then, restart their brokers one by one.")
     }
 
     private func requireEmpty(_ path: String, _ files: RealFiles) throws {

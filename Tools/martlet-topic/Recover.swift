@@ -57,8 +57,8 @@ struct Recover: ToolCommand {
                     .refused,
                     "there is no copy to start from now",
                     advice: """
-                        Start a broker that has one, or mount its disk. Restart brokers that run \
-                        and find no copy: it may only be stopped. If all are lost for ever, \
+                        Start a broker that has one, or mount its disk. Restart one whose copy is \
+                        only stopped (up to 0.10.4 it "finds no copy"). If all are lost for ever, \
                         --empty lets the partition begin again without records.
                         """
                 )

@@ -106,8 +106,7 @@ enum Trouble: Equatable, Sendable {
         case .olderControllers:
             "They seem to run on an older copy of their data. Change no topics now. Stop all "
                 + "controllers, move their data directories away, and begin again from what the "
-                + "brokers know: martlet cluster recover-controllers. Then restart the brokers, "
-                + "one after the other."
+                + "brokers know: martlet cluster recover-controllers"
         }
     }
 }
@@ -126,6 +125,9 @@ final class Troubles: Sendable {
     func note(_ trouble: Trouble, at now: NIODeadline = .now()) {
         noted.withLock { $0[trouble.kind] = (trouble, now) }
     }
+
+    /// Lets a trouble count no longer that is known to be over.
+    func end(_ kind: Trouble.Kind) { noted.withLock { $0[kind] = nil } }
 
     /// Those that count, in the order of their kinds.
     func current(at now: NIODeadline = .now()) -> [Trouble] {
@@ -163,6 +165,6 @@ extension BrokerLogLines {
     }
 
     static func troubleEnded(_ trouble: Trouble, _ logger: Logger) {
-        logger.notice("This has not been seen for a minute: \(trouble.what)")
+        logger.notice("This is not seen any more: \(trouble.what)")
     }
 }

@@ -28,7 +28,10 @@ extension Shard {
     func recover(_ request: RecoverReplicaRequest) -> Result<RecoverReplicaResponse, Refusal> {
         eventLoop.preconditionInEventLoop()
         guard let replica = manager.replica(request.group), replica.nodeID == request.node else {
-            return .failure(.replicaNotRunning)
+            let isStopped =
+                manager.holds(request.group, request.node) && !starting.contains(request.group)
+                && !idleReplicas.contains { $0.group == request.group && $0.node == request.node }
+            return .failure(isStopped ? .replicaStopped : .replicaNotRunning)
         }
         guard !replica.isSuspect else { return .failure(.replicaDamaged) }
         let last = replica.log.lastIndex

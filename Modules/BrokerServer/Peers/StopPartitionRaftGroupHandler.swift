@@ -1,5 +1,6 @@
 import InterBroker
 import InterBrokerProtocol
+import Metadata
 import Model
 import NIOCore
 import RaftHost
@@ -20,7 +21,7 @@ struct StopPartitionRaftGroupHandler: InterBrokerRequestHandler {
             on: request.raftGroupID
         ) { broker, completion in
             BrokerLogLines.received(request, broker.logger)
-            broker.shard.stop(request) { result in
+            broker.stopReplica(request) { result in
                 switch result {
                 case .success: BrokerLogLines.stopped(request, broker.logger)
                 case .failure(let refusal):
@@ -30,6 +31,32 @@ struct StopPartitionRaftGroupHandler: InterBrokerRequestHandler {
             }
         }
         return StopPartitionRaftGroupResponse(message: try result.get())
+    }
+}
+
+extension Broker {
+    /// For how long after a heartbeat the metadata still count as current.
+    private static let currentMax = TimeAmount.seconds(5)
+
+    /// Obeys an order to stop, unless the controllers seem to have forgotten the replica.
+    ///
+    /// They stop a replica without deleting it only if they do not know it, and nothing but a
+    /// restart of the broker would start it again. If it is this broker's metadata that are out of
+    /// date, they catch up, and the controllers repeat the order.
+    func stopReplica(
+        _ request: StopPartitionRaftGroupRequest,
+        completion: @escaping (Result<String, Refusal>) -> Void
+    ) {
+        guard !request.purge, let node = request.nodeID,
+            let running = shard.table.partition(of: request.raftGroupID)?.identity,
+            let known = metadata.cluster.partition(request.raftGroupID),
+            running.node == node, known.topicID == running.topicID, known.info.replica(node) != nil
+        else { return shard.stop(request, completion: completion) }
+        if let current = metadata.lastCurrent, current + Self.currentMax > .now() {
+            shard.shared.limits.troubles.note(.olderControllers)
+        }
+        let message = "the broker knows it as \(running.topicName)-\(running.partition)"
+        completion(.failure(Refusal("the replica is in use", message: message)))
     }
 }
 

@@ -33,6 +33,8 @@ public struct RecoverReplicaRequest: InterBrokerRequest {
 extension Refusal {
     /// The answer about a replica that a broker does not have.
     public static let replicaNotRunning = Refusal("not running")
+    /// The answer about a replica that was stopped and has kept its data.
+    public static let replicaStopped = Refusal("only stopped", message: "restart this broker")
     /// The answer about a replica that takes no part in its group any more.
     public static let replicaDamaged = Refusal("the replica is damaged")
 }

@@ -111,7 +111,54 @@ import Testing
         request.topicID = TopicID(UniqueID(high: 77, low: 77))
         _ = await start(broker, request)
         #expect(troubles.current() == [.olderControllers])
-        #expect(troubles.current().first?.advice.contains("restart the brokers") == true)
+        try await broker.stop()
+    }
+
+    /// Gives the order of controllers that do not know the first replica of group 1001.
+    private func stopUnknown(_ broker: TestBroker) async -> String? {
+        let request = StopPartitionRaftGroupRequest(
+            raftGroupID: 1001,
+            topicID: TopicID(.zero),
+            topicName: "unknown",
+            partitionID: 0,
+            nodeID: NodeID(owner: 1, incarnation: 1)
+        )
+        let result: Result<String, Refusal> = await broker.reference.wait(on: 1001) {
+            $0.stopReplica(request, completion: $1)
+        }
+        return error(result)
+    }
+
+    @Test func `a replica that only the controllers have forgotten keeps running`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("orders")
+        let troubles = try await broker.reference.run { $0.shard.shared.limits.troubles }
+        #expect(await stopUnknown(broker) == "the replica is in use")
+        #expect(troubles.current().isEmpty, "the broker may be the one that is behind")
+        try await broker.reference.all { $0.metadata.lastCurrent = .now() + .hours(1) }
+        #expect(await stopUnknown(broker) == "the replica is in use")
+        #expect(troubles.current() == [.olderControllers])
+        // Controllers that were recovered send all their metadata.
+        try await broker.reference.run { broker in
+            let answer = GetTopicMetadataResponse(version: broker.metadata.version, full: true)
+            let json = String(decoding: broker.metadata.cluster.json, as: UTF8.self)
+            broker.apply(try MetadataUpdate(answer, snapshot: json))
+        }
+        #expect(troubles.current().isEmpty)
+        #expect(try await broker.reference.all { $0.manager.isRunning(1001) }.contains(true))
+        try await broker.stop()
+    }
+
+    @Test func `a replica that nobody knows is stopped, and not called lost`() async throws {
+        let broker = try await TestBroker.start()
+        _ = await start(broker, try await order(broker))
+        #expect(await stopUnknown(broker) == nil)
+        let question = RecoverReplicaRequest(group: 1001, node: NodeID(owner: 1, incarnation: 1))
+        let stopped = try await broker.reference.run { $0.shard.recover(question) }
+        #expect(stopped == .failure(.replicaStopped))
+        #expect(error(await stop(broker, purge: true)) == nil)
+        let deleted = try await broker.reference.run { $0.shard.recover(question) }
+        #expect(deleted == .failure(.replicaNotRunning))
         try await broker.stop()
     }
 
