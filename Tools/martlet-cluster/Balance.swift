@@ -37,7 +37,10 @@ struct Balance: ToolCommand {
             if isDryRun, output.isJSON(cluster) { return try Terminal.put(json: PlanJSON(plan)) }
             guard plan.moveCount > 0 else { return Self.printEnd(isCopying: isCopying) }
             await Plan.show(plan, client)
-            guard !isDryRun else { return }
+            guard !isDryRun else {
+                if isCopying { Self.printEnd(isCopying: true) }
+                return
+            }
             // Every round makes a new plan: the cluster may have changed, and the moves that are
             // over count as load.
             var stuck: Set<PartitionName> = []
