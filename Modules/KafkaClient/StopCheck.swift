@@ -56,6 +56,31 @@ extension ClusterDescription {
         }
     }
 
+    /// The brokers with expired peer certificates that a quorum would need without this broker.
+    ///
+    /// Their open connections go on, but an election and a restarted broker need new ones.
+    ///
+    /// - Parameter now: seconds since 1970.
+    public func cutOff(
+        withoutBroker broker: Int32,
+        _ daemons: [DaemonCertificates],
+        now: Int64
+    ) -> [Int32] {
+        let expired = daemons.filter { daemon in
+            !daemon.isController
+                && daemon.certificates.contains { $0.purpose == "peer" && $0.notAfter < now }
+        }.map(\.id)
+        var needed: Set<Int32> = []
+        for partition in topics.flatMap(\.partitions)
+        where partition.replicas.count > 2 && partition.replicas.contains(broker) {
+            let others = partition.inSync.filter { $0 != broker && !partition.offline.contains($0) }
+            let cutOff = others.filter(expired.contains)
+            let left = others.count - cutOff.count
+            if left <= partition.replicas.count / 2 { needed.formUnion(cutOff) }
+        }
+        return needed.sorted()
+    }
+
     /// How many partitions nobody can write to while this broker is away, since it has one of two
     /// copies, or the only one.
     public func thinPartitions(ofBroker broker: Int32) -> Int {

@@ -33,6 +33,17 @@ import Testing
         #expect(!atRisk([1, 2, 3], [1, 2, 3], without: 1))
     }
 
+    @Test func `a broker whose peer certificate has expired does not count`() {
+        let three = cluster([([1, 2, 3], [1, 2, 3])])
+        let five = cluster([([1, 2, 3, 4, 5], [1, 2, 3, 4, 5])])
+        var two = DaemonCertificates(isController: false, id: 2)
+        two.certificates = [.init(purpose: "peer", name: "", issuer: "", serial: "", notAfter: 10)]
+        #expect(three.cutOff(withoutBroker: 1, [two], now: 9).isEmpty)
+        #expect(three.cutOff(withoutBroker: 1, [two], now: 11) == [2])
+        #expect(three.cutOff(withoutBroker: 2, [two], now: 11).isEmpty)
+        #expect(five.cutOff(withoutBroker: 1, [two], now: 11).isEmpty)
+    }
+
     @Test func `an under-replicated one does not, and names who is missing`() {
         let risks = cluster([
             ([1, 2, 3], [1, 3]), ([2, 3, 4], [2, 3, 4]), ([3, 2, 1], [3, 1]),

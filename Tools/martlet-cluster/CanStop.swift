@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import KafkaClient
 import ToolSupport
 
@@ -11,9 +12,9 @@ struct CanStop: ToolCommand {
             Ends with 0 if it may, and with 1 if partitions, or the controllers, would lose the \
             quorum that they have because another one is away or behind, or if partitions have \
             lost it already and need this broker to get it back; these are named. A broker with \
-            a full disk does not count for a quorum, since it takes no records. A daemon that is \
-            asked to stop waits (stop_wait_ms) while there is a quorum to be kept. For restarts \
-            one after the other:
+            a full disk or an expired peer certificate does not count for a quorum. A daemon \
+            that is asked to stop waits (stop_wait_ms) while there is a quorum to be kept. For \
+            restarts one after the other:
             until martlet cluster can-stop 2; do sleep 1; done
             """
     )
@@ -64,6 +65,7 @@ struct CanStop: ToolCommand {
             risks.removeFirst()
         }
         guard !risks.isEmpty else {
+            try await judgeCertificates(description, client)
             let thin = description.thinPartitions(ofBroker: id)
             let kind = thin > 0 ? "partition with three copies or more" : "partition"
             print("yes: no \(kind) loses its quorum with broker \(id)")
@@ -79,6 +81,28 @@ struct CanStop: ToolCommand {
             "no: \(Words.count(risks.count, "partition")) would lose the quorum with broker \(id)"
         )
         try refuse(because: Array(risks))
+    }
+
+    private func judgeCertificates(
+        _ description: ClusterDescription,
+        _ client: ClusterClient
+    ) async throws {
+        // A broker whose certificate has expired has a trouble: the others need not be asked.
+        let troubled = description.brokers.filter { $0.condition?.troubles.isEmpty == false }
+        let addresses = await client.brokerAddresses().filter { address in
+            troubled.contains { $0.id == address.key }
+        }
+        let cutOff = description.cutOff(
+            withoutBroker: id,
+            await client.certificates(of: addresses),
+            now: Int64(Date.now.timeIntervalSince1970)
+        )
+        guard !cutOff.isEmpty else { return }
+        print(
+            "no: partitions may find no leader without broker \(id) "
+                + "(peer certificate expired: \(Words.list(cutOff)); see martlet cluster doctor)"
+        )
+        throw ExitCode(ToolStatus.refused.rawValue)
     }
 
     private func refuse(because risks: [QuorumAtRisk]) throws {
