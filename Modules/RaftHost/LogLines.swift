@@ -70,6 +70,16 @@ enum LogLines {
         )
     }
 
+    static func leavesUnreadableLog(_ replica: Replica, for successor: NodeID, _ logger: Logger) {
+        logger.warning(
+            """
+            Handing Raft group \(replica.id) over to \(name(successor, of: replica)): reads of \
+            its log here have been failing for seconds
+            """,
+            metadata: metadata(replica)
+        )
+    }
+
     static func quorumLost(_ replica: Replica, _ logger: Logger) {
         logger.warning(
             """

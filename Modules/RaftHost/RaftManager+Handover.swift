@@ -167,12 +167,18 @@ extension RaftManager {
             return
         }
         guard ticks >= unstored.since + Self.slowDiskTicks else { return }
-        let able = replica.voters.filter { couldLead($0, replica, from: replica.commit) }
-        guard !able.isEmpty else { return }
-        // Groups choose different replicas, so that leaders spread.
-        let successor = able[Int(replica.id.rawValue % UInt64(able.count))]
+        guard let successor = ableSuccessor(of: replica) else { return }
         LogLines.leavesSlowDisk(replica, for: successor, logger)
         replica.unstored = nil
         transferLeadership(of: replica.id, to: successor)
+    }
+
+    /// Another replica that could lead and has all that is committed; nil if there is none.
+    func ableSuccessor(of replica: Replica) -> NodeID? {
+        let able = replica.voters.filter {
+            $0 != replica.nodeID && couldLead($0, replica, from: replica.commit)
+        }
+        // Groups choose different replicas, so that leaders spread.
+        return able.isEmpty ? nil : able[Int(replica.id.rawValue % UInt64(able.count))]
     }
 }

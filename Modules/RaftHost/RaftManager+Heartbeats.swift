@@ -28,6 +28,7 @@ extension RaftManager {
             replica.ageSnapshots()
             replica.leaveJoint()
             leaveSlowDisk(replica)
+            tickFailedRead(of: replica)
             if !replica.copying.isEmpty { replica.answerCopied() }
             if replica.retriesReads {
                 replica.retriesReads = false

@@ -22,9 +22,16 @@ enum RepairMessage {
 
     /// Asks another replica for an entry, or for a run of them.
     static func question(_ damage: DamagedEntry, from: Replica, to node: NodeID) -> Message {
-        var message = Message(type: .appendResponse, to: node, from: from.nodeID, term: from.term)
+        var message = emptyQuestion(from: from, to: node)
         message.index = damage.index
         message.rejectHint = damage.last
+        return message
+    }
+
+    /// Asks for the entries from 1 to 0: nobody answers, but the sender counts as damaged.
+    static func emptyQuestion(from: Replica, to node: NodeID) -> Message {
+        var message = Message(type: .appendResponse, to: node, from: from.nodeID, term: from.term)
+        message.index = 1
         message.reject = true
         message.context = context
         return message

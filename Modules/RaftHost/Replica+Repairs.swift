@@ -1,4 +1,4 @@
-import Model
+public import Model
 import NIOCore
 import Raft
 public import RaftLog
@@ -118,10 +118,18 @@ extension Replica {
     ///
     /// A damaged entry is fetched from another replica. Damage that hides more than that makes this
     /// one fall silent, unless it is the only one: then it serves what it can.
+    /// A leader whose reads go on failing hands over.
+    /// - Parameter offset: the record that was to be read, if it was one.
     /// - Thread: the event loop.
-    public func readFailed(_ error: RaftLogError) {
+    public func readFailed(_ error: RaftLogError, at offset: Offset? = nil) {
         manager.eventLoop.preconditionInEventLoop()
         guard !isStopped else { return }
+        watchFailedRead(error, at: offset)
+        seeToDamage(error)
+    }
+
+    /// Has repaired what a read has found, or falls silent.
+    func seeToDamage(_ error: RaftLogError) {
         if case .entryDamaged(let entry) = error { return noteDamage(entry) }
         if case .baseDamaged = error { return noteBaseDamage("\(error)") }
         LogLines.coldReadFailed(self, error, manager.logger)

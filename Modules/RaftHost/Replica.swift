@@ -99,6 +99,10 @@ public final class Replica {
     var repairs = Repairs() {
         didSet { if isDamaged { wake() } }
     }
+    /// The read that is tried again until it succeeds.
+    var failedRead: FailedRead? {
+        didSet { if failedRead != nil { wake() } }
+    }
     /// The last entry of which the state machine has not heard, because it could not be read.
     var untold: LogIndex = 0
     /// Ticks until this replica campaigns because its leader's process is gone, or because nobody
@@ -177,7 +181,7 @@ public final class Replica {
         !hasNewEntries && !isSuspect && !isStopped && ticksToCampaign < 0 && !retriesReads
             && copying.isEmpty && sentSnapshots.isEmpty && !isDamaged && !isBaseDamaged
             && baseFetch == nil && configuration.votersOutgoing.isEmpty && rowOfDueState == nil
-            && (core.commit <= durable || !leadership.isLeader)
+            && (core.commit <= durable || !leadership.isLeader) && failedRead == nil
     }
 
     /// The data directory that holds the log.

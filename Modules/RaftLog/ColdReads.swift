@@ -42,10 +42,17 @@ extension LogWriter {
     }
 }
 
+extension LogDirectory {
+    /// Notes the reads for clients and other replicas that are under way.
+    ///
+    /// Without a housekeeper's thread they count as ended at once.
+    public func readsUnderWay() -> ReadsUnderWay { writer.readsUnderWay() }
+}
+
 /// The reads that were under way, or waited for their turn, at one moment.
 ///
 /// - Thread: any.
-final class ReadsUnderWay: Sendable {
+public final class ReadsUnderWay: Sendable {
     private struct State {
         /// How many threads are not through with them.
         var threads: Int
@@ -57,7 +64,7 @@ final class ReadsUnderWay: Sendable {
     init(threads: Int) { state = Mutex(State(threads: threads)) }
 
     /// Whether all of them have ended.
-    var haveEnded: Bool { state.withLock { $0.threads == 0 } }
+    public var haveEnded: Bool { state.withLock { $0.threads == 0 } }
 
     func endOnThread() {
         let waiting = state.withLock { state in

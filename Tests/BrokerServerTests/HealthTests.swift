@@ -291,6 +291,30 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `reads hang from the tenth look on, until all of them have returned`() {
+        var watch = ReaderWatch()
+        let reads = ReadsUnderWay(threads: 2)
+        reads.endOnThread()
+        let hanging = (0..<12).filter { _ in watch.look { reads } }
+        #expect(hanging == [10, 11])
+        reads.endOnThread()
+        let later = (0..<12).filter { _ in watch.look { reads } }
+        #expect(later.isEmpty)
+    }
+
+    @Test func `reads that hang are a trouble`() async throws {
+        let broker = try await TestBroker.start()
+        let health = try await broker.reference.run { broker in
+            var watch = ReaderWatch()
+            _ = watch.look { ReadsUnderWay(threads: 1) }
+            broker.shard.readerWatches[broker.shard.manager.directory.path] = watch
+            for _ in 0..<ReaderWatch.looksMax { broker.shard.lookAtReaders() }
+            return broker.lookAtPartitions()
+        }
+        #expect(health.remarks.contains { $0.hasSuffix("do not return in time") })
+        try await broker.stop()
+    }
+
     @Test func `a trouble counts for a minute after it was last seen`() {
         let (troubles, start) = (Troubles(), NIODeadline.uptimeNanoseconds(1))
         troubles.note(.delayedMessages, at: start)

@@ -266,6 +266,51 @@ import Testing
         return true
     }
 
+    /// Makes the first record unreadable on some hosts, and lets no repair help.
+    private func spoilForGood(_ hosts: [HostCluster.Host], _ cluster: HostCluster) throws {
+        for host in hosts { try damage(host, ".log", count: 10) }
+        cluster.loses = { $0.context == 0x5245_5041_4952 && $0.rejectHint > 0 }
+    }
+
+    /// Asks whoever leads for the first record at every tick; whether it has come.
+    private func consumes(_ cluster: HostCluster, ticks: Int) -> Bool {
+        cluster.run(ticks: ticks) { cluster.leaders().contains { canRead(0, cluster, $0) } }
+    }
+
+    @Test func `a leader whose reads go on failing hands over until they succeed`() throws {
+        let (cluster, former) = try cluster(30)
+        try spoilForGood([former], cluster)
+        try #require(consumes(cluster, ticks: 60))
+        let leader = try #require(cluster.waitForLeader())
+        try #require(leader !== former)
+        let replica = try #require(cluster.replica(leader))
+        let mayReturn = { leader.manager?.couldLead(former.node, replica, from: 0) == true }
+        #expect(!cluster.run(ticks: 600, until: mayReturn))
+        #expect(cluster.replica(former)?.failsToRead == true)
+        cluster.loses = { _ in false }
+        #expect(cluster.run(ticks: 800, until: mayReturn))
+        #expect(cluster.replica(former)?.failsToRead == false)
+    }
+
+    @Test func `the leadership comes to rest if no replica can read`() throws {
+        let (cluster, first) = try cluster(30)
+        let replica = try #require(cluster.replica(first))
+        try spoilForGood(cluster.hosts, cluster)
+        #expect(!consumes(cluster, ticks: 100))
+        let term = replica.term
+        #expect(!consumes(cluster, ticks: 600))
+        #expect(replica.term == term && cluster.leaders().count == 1)
+    }
+
+    @Test func `read errors that pass move no leader`() throws {
+        let (cluster, leader) = try cluster(30)
+        let replica = try #require(cluster.replica(leader))
+        for _ in 0..<3 {
+            replica.readFailed(.disk(.lostSync("a file")), at: 0)
+            #expect(!cluster.run(ticks: 40) { replica.failsToRead || !replica.leadership.isLeader })
+        }
+    }
+
     @Test func `entries in a block that cannot be read come back`() throws {
         let (cluster, leader) = try cluster(30)
         let path = try #require(

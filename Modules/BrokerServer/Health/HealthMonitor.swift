@@ -129,7 +129,7 @@ final class HealthMonitor {
         guard partition.leadership.isLeader else {
             return ClusterHealth.Partition(
                 hasLeader: partition.leadership.leader != .none,
-                isDamaged: replica.lacksEntries
+                isDamaged: replica.lacksEntries || replica.failsToRead
             )
         }
         let wanted = partition.replicasWanted ?? replica.configuration.voters.count
@@ -138,7 +138,7 @@ final class HealthMonitor {
             // A leader that has lost its majority serves nobody, but steps down only after a while.
             hasLeader: replica.isAnsweredByQuorum,
             lacksCopies: lags || replica.answeringVoters < wanted,
-            isDamaged: replica.lacksEntries,
+            isDamaged: replica.lacksEntries || replica.failsToRead,
             refusesAcksAll: partition.copiesMin > wanted
         )
     }

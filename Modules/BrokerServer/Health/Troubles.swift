@@ -2,6 +2,8 @@ import InterBrokerProtocol
 import Logging
 import Model
 import NIOCore
+import RaftHost
+import RaftLog
 import Synchronization
 import Systemd
 
@@ -23,6 +25,8 @@ enum Trouble: Equatable, Sendable {
     case certificates([String])
     /// The controllers lack changes of the metadata that this broker has got from them.
     case olderControllers
+    /// Reads from a data directory have been under way for ten seconds.
+    case hangingReads(directory: String)
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -34,6 +38,7 @@ enum Trouble: Equatable, Sendable {
         case compaction
         case certificate
         case olderControllers = "older_controllers"
+        case hangingReads = "hanging_reads"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -49,6 +54,7 @@ enum Trouble: Equatable, Sendable {
         case .compaction: .compaction
         case .certificates: .certificate
         case .olderControllers: .olderControllers
+        case .hangingReads: .hangingReads
         }
     }
 
@@ -76,6 +82,7 @@ enum Trouble: Equatable, Sendable {
             "its \(purposes.joined(separator: " and its ")) certificate "
                 + "\(purposes.count == 1 ? "has" : "have") expired"
         case .olderControllers: "the controllers have forgotten changes that this broker knows"
+        case .hangingReads(let directory): "reads from \(directory) do not return in time"
         }
     }
 
@@ -107,6 +114,9 @@ enum Trouble: Equatable, Sendable {
             "They seem to run on an older copy of their data. Change no topics now. Stop all "
                 + "controllers, move their data directories away, and begin again from what the "
                 + "brokers know: martlet cluster recover-controllers"
+        case .hangingReads:
+            "Consumers of older records wait. Look at the disk: dmesg; iostat -x 1; smartctl -a. "
+                + "If it lasts, stop this broker, so that other copies take over."
         }
     }
 }
@@ -140,6 +150,17 @@ final class Troubles: Sendable {
 }
 
 extension Shard {
+    /// Notes reads that hang; once a second.
+    func lookAtReaders() {
+        guard others.number == 0 else { return }
+        for directory in manager.directories {
+            let path = directory.path
+            if readerWatches[path, default: ReaderWatch()].look(current: directory.readsUnderWay) {
+                shared.limits.troubles.note(.hangingReads(directory: path))
+            }
+        }
+    }
+
     /// Notes the troubles that last without anybody asking for something; every ten seconds.
     func lookForTroubles() {
         let troubles = shared.limits.troubles

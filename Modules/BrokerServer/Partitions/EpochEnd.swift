@@ -32,7 +32,7 @@ extension Partition {
     /// Whether this replica follows a leader that it hears, and has what its leader has.
     var isFollowing: Bool {
         guard let replica, !leadership.isLeader, leadership.leader != .none else { return false }
-        return !isElecting && !replica.isSuspect && !replica.lacksEntries
+        return !isElecting && !replica.isSuspect && !replica.lacksEntries && !replica.failsToRead
     }
 
     /// Where the records of an epoch end; nil if the epoch has not come yet.

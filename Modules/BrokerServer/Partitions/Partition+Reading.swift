@@ -135,7 +135,7 @@ extension Partition {
     func readFailed(_ error: RaftLogError, at offset: Offset? = nil) -> KafkaError {
         guard let replica else { return .notLeaderOrFollower }
         if let offset, offset < logStartOffset { return .offsetOutOfRange }
-        replica.readFailed(error)
+        replica.readFailed(error, at: offset)
         guard replica.isOnlyCopy else { return .kafkaStorageError }
         switch error {
         case .entryDamaged, .baseDamaged: return .corruptMessage

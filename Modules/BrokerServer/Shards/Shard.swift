@@ -74,6 +74,8 @@ final class Shard {
     /// The request that started each group: the same one again is a replay.
     var recentStarts: [RaftGroupID: RequestID] = [:]
     var preferredLeaders = PreferredLeaders()
+    /// By the paths of the data directories; only the first shard has any.
+    var readerWatches: [String: ReaderWatch] = [:]
     var transactionWatch = TransactionWatch()
     var topicActivity = TopicActivity()
     /// For which metadata and partitions `noteAssignments` has looked last.
@@ -131,6 +133,7 @@ final class Shard {
         guard ticks % 10 == 0 else { return }
         upkeep.tendLogs()
         upkeep.cleanLogs()
+        lookAtReaders()
         // Without controllers no leader moves: the list of replicas may have changed.
         if isLed { returnLeaders(ticks) }
         guard ticks % 100 == 0 else { return }

@@ -1,0 +1,132 @@
+import Model
+import NIOCore
+import Raft
+import RaftLog
+
+/// A read that has failed, and is tried again until it succeeds.
+///
+/// The list of damaged entries cannot tell whether a disk works: not all that a repair writes is
+/// read back, and not every error names an entry.
+struct FailedRead {
+    enum Place {
+        case entry(LogIndex)
+        case batch(Offset)
+    }
+
+    /// Ticks between two tries, and between two attempts to hand over: 3 s. Most repairs take less.
+    static let pauseTicks: UInt64 = 30
+
+    let place: Place
+    /// The tick of the next try.
+    var nextTry: UInt64
+    /// Whether a try is under way.
+    var isReading = false
+    /// How many tries have failed.
+    var failures = 0
+    /// Whether somebody has read in vain since a try has failed, and since the last handover.
+    var holdsUpReaders = false
+    /// No handover begins before this tick.
+    var nextHandover: UInt64 = 0
+}
+
+extension Replica {
+    /// Whether a read has been failing for seconds, although other replicas could repair it.
+    public var failsToRead: Bool { (failedRead?.failures ?? 0) > 0 }
+
+    /// Begins to watch the place of a failed read, unless another one is being watched.
+    func watchFailedRead(_ error: RaftLogError, at offset: Offset?) {
+        guard !isOnlyCopy, !isSuspect, let place = failedPlace(error, offset) else { return }
+        if failsToRead { failedRead?.holdsUpReaders = true }
+        guard failedRead == nil else { return }
+        failedRead = FailedRead(place: place, nextTry: manager.ticks + FailedRead.pauseTicks)
+    }
+
+    private func failedPlace(_ error: RaftLogError, _ offset: Offset?) -> FailedRead.Place? {
+        guard error.isFaultOfDisk else { return nil }
+        if let offset { return .batch(offset) }
+        switch error {
+        // No successor could be sent an entry that is not committed: see `pauses(at:)`.
+        case .entryDamaged(let damage) where damage.index <= core.commit:
+            return .entry(min(damage.last, core.commit))
+        case .baseDamaged(let damage): return .batch(damage.baseOffset)
+        default: return nil
+        }
+    }
+
+    /// Reads once more what could not be read.
+    fileprivate func readAgain(_ place: FailedRead.Place) {
+        failedRead?.isReading = true
+        let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
+        let loop = manager.eventLoop
+        let done = { @Sendable (result: Result<Void, RaftLogError>) in
+            loop.execute { bound.value.takeTry(result) }
+        }
+        switch place {
+        case .entry(let index):
+            directory.readEntries(id, from: index, to: index + 1, maxBytes: 1) { result in
+                done(result.map { _ in })
+            }
+        case .batch(let offset):
+            // Deleted records need not be readable.
+            let from = max(offset, stateMachine.firstOffset)
+            directory.readBatches(id, from: from, below: highWatermark, maxBytes: 1) { result in
+                done(result.map { _ in })
+            }
+        }
+    }
+
+    private func takeTry(_ result: Result<Void, RaftLogError>) {
+        guard case .failure(let error) = result, error.isFaultOfDisk, var read = failedRead,
+            !isStopped, !isSuspect, !isOnlyCopy
+        else {
+            failedRead = nil
+            return
+        }
+        read.isReading = false
+        read.failures += 1
+        failedRead = read
+        // A repair may have ended without helping. Each one writes, so they become ever rarer.
+        if read.failures >= 8, read.failures.nonzeroBitCount == 1 { seeToDamage(error) }
+    }
+}
+
+extension RaftLogError {
+    /// Whether a read has failed because of disk or files, and not of what was asked for.
+    fileprivate var isFaultOfDisk: Bool {
+        switch self {
+        case .disk, .damaged, .entryDamaged, .baseDamaged: true
+        default: false
+        }
+    }
+}
+
+// A leader that cannot read still writes and sends heartbeats, so nobody would elect another one.
+extension RaftManager {
+    /// Tries a failed read again, and keeps the leadership away while it fails; done at every tick.
+    func tickFailedRead(of replica: Replica) {
+        guard let read = replica.failedRead else { return }
+        if read.holdsUpReaders, ticks >= read.nextHandover, replica.leadership.isLeader,
+            let successor = ableSuccessor(of: replica)
+        {
+            replica.failedRead?.holdsUpReaders = false
+            replica.failedRead?.nextHandover = ticks + FailedRead.pauseTicks
+            // First, so that the successor does not hand it back.
+            tellOfFailedRead(replica)
+            LogLines.leavesUnreadableLog(replica, for: successor, logger)
+            transferLeadership(of: replica.id, to: successor)
+        }
+        guard ticks >= read.nextTry else { return }
+        replica.failedRead?.nextTry = ticks + FailedRead.pauseTicks
+        if replica.failsToRead { tellOfFailedRead(replica) }
+        if !read.isReading { replica.readAgain(read.place) }
+    }
+
+    /// Lets all other members know that this one should not lead.
+    private func tellOfFailedRead(_ replica: Replica) {
+        for node in replica.members where node != replica.nodeID {
+            let message = RepairMessage.emptyQuestion(from: replica, to: node)
+            sender?.send(replica.id, message, chain: nil, on: .live)
+        }
+        scheduleFlush()
+    }
+}
