@@ -70,7 +70,7 @@ public struct BrokerOptions: Sendable {
     public var producerIDBlock: Int32 = 1_000
     /// In which time all that is on disk is read once and verified; 0 for never, default a week.
     public var scrubPeriod = TimeAmount.hours(7 * 24)
-    /// Groups whose only voter is here go on in a later term; default 0.
+    /// Groups on this disk, and new ones without other voters, elect in later terms; default 0.
     public var lastTerm: Term = 0
     /// The paths of data directories that the broker has had and goes on without; default none.
     public var missingDirectories: [String] = []

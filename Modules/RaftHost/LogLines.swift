@@ -105,6 +105,18 @@ enum LogLines {
         )
     }
 
+    static func outvoted(_ replica: Replica, at index: LogIndex, _ logger: Logger) {
+        logger.error(
+            """
+            Raft group \(replica.id) has gone on from older copies: its leader lacks entry \
+            \(index), which was committed here. This replica stops voting and acknowledging, and \
+            is filled anew. Its records end at offset \(replica.log.nextOffset); those that the \
+            older copies lacked are lost
+            """,
+            metadata: metadata(replica, .replicaSuspect)
+        )
+    }
+
     static func malformed(_ replica: Replica, _ error: RaftLogError, _ logger: Logger) {
         logger.error(
             """

@@ -351,6 +351,10 @@ extension RaftManager: RaftMessageSink {
     /// - Parameter hasBase: whether the records before a snapshot are here.
     func receive(_ message: Message, for replica: Replica, hasBase: Bool = false) {
         guard message.to == replica.nodeID, !replica.isSuspect else { return }
+        if let index = replica.entryContradicted(by: message) {
+            LogLines.outvoted(replica, at: index, logger)
+            return replica.fallSilent()
+        }
         if !hasBase, holdsBack(message, for: replica) { return }
         if message.type == .transferLeader { return handOver(replica, to: message.from) }
         if isTooMuch(message, for: replica) { return }

@@ -16,7 +16,7 @@ final class HostCluster {
     /// One daemon.
     final class Host {
         let owner: Int32
-        let files: MemoryFiles
+        var files: MemoryFiles
         /// The disk of a second data directory; nil without one.
         private(set) var second: MemoryFiles?
         let writer = ManualExecutor()

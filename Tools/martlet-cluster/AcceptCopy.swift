@@ -30,7 +30,7 @@ struct AcceptCopy: ToolCommand {
     private static let warning = """
         Warning: do not do this for most copies of a partition while another broker has
         a newer one, even if that broker is away. The older copies would outvote it, and
-        the logs would differ from then on. Start with empty directories instead, and
+        its newer records would be deleted. Start with empty directories instead, and
         use martlet topic recover.
         """
 

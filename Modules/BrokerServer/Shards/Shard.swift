@@ -203,6 +203,8 @@ extension Shard {
             let (state, members) = log.initialState
             if members.voters == [log.identity.node] {
                 try leadAlone(log.identity.group, at: state.term)
+            } else {
+                partition.replica?.skipTerms(through: options.lastTerm)
             }
             progress(place + 1)
         }

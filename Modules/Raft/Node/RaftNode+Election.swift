@@ -60,7 +60,7 @@ extension RaftNode {
 
     mutating func becomeCandidate() {
         precondition(role != .leader, "invalid transition [leader -> candidate]")
-        reset(term + 1)
+        reset(max(term, forgottenTerm) + 1)
         vote = id
         role = .candidate
         sink.info("\(id.hexadecimal) became candidate at term \(term)")
@@ -213,7 +213,9 @@ extension RaftNode {
         sink.info(voteText("cast", message))
         // A granted pre-vote names the term that was asked for, so that its candidate, which
         // still is in the one before, does not take the answer for an old one.
-        send(Message(type: response, to: message.from, term: message.term))
+        var granted = Message(type: response, to: message.from, term: message.term)
+        if message.type == .preVote, term < forgottenTerm { granted.logTerm = forgottenTerm }
+        send(granted)
         if message.type == .vote {
             electionElapsed = 0
             vote = message.from
@@ -238,7 +240,9 @@ extension RaftNode {
             // Somebody else has won this term.
             becomeFollower(message.term, leader: message.from)
             try stepFollower(message)
-        case .preVoteResponse where role == .preCandidate: handleVoteResponse(message)
+        case .preVoteResponse where role == .preCandidate:
+            forgottenTerm = max(forgottenTerm, message.logTerm)
+            handleVoteResponse(message)
         case .voteResponse where role == .candidate: handleVoteResponse(message)
         case .timeoutNow:
             sink.debug(

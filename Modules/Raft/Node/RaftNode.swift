@@ -26,6 +26,11 @@ public struct RaftNode: ~Copyable {
     public internal(set) var leader = NodeID.none
     /// Who got this replica's vote in the term, or none.
     var vote = NodeID.none
+    /// Terms up to this one may have had leaders that a voter has forgotten; 0 if none has.
+    ///
+    /// This replica stands for election only in later ones, and so does whoever gets its pre-vote.
+    /// Otherwise two different entries could have the same index and term.
+    public var forgottenTerm: Term = 0
 
     let config: RaftConfig
     let sink: LogSink

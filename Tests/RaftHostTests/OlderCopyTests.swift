@@ -1,0 +1,55 @@
+import Disk
+import LogCapture
+import Model
+import Raft
+import RaftHost
+import RaftLog
+import Testing
+
+/// Two of three replicas come out of a backup.
+@Suite struct OlderCopyTests {
+    private func write(_ text: String, count: Int = 1, _ cluster: HostCluster) throws {
+        let leader = try #require(cluster.waitForLeader())
+        for _ in 0..<count { cluster.replica(leader)?.propose(batch(text), .committed) { _ in } }
+        _ = cluster.run(ticks: 5) { false }
+    }
+
+    /// The first two hosts run with "old". The third is stopped, and has three times "new", too.
+    private func restored() throws -> HostCluster {
+        let cluster = HostCluster()
+        cluster.keepsRecords = true
+        try cluster.startGroup()
+        try write("old", cluster)
+        for host in cluster.hosts { cluster.kill(host) }
+        let backups = cluster.hosts.prefix(2).map { $0.files.copy() }
+        for host in cluster.hosts { try cluster.start(host) }
+        try write("new", count: 3, cluster)
+        for host in cluster.hosts { cluster.kill(host) }
+        for (host, backup) in zip(cluster.hosts, backups) {
+            host.files = backup
+            try cluster.start(host)
+            cluster.replica(host)?.skipTerms(through: 1000)
+        }
+        return cluster
+    }
+
+    @Test(arguments: [0, 3, 9])
+    func `a newer copy that was outvoted falls silent`(written: Int) throws {
+        let cluster = try restored()
+        try write("other", count: written, cluster)
+        let newer = cluster.hosts[2]
+        try cluster.start(newer)
+        #expect(cluster.run { cluster.replica(newer)?.isSuspect == true })
+        #expect(newer.log.texts.contains { $0.contains("has gone on from older copies") })
+        #expect(cluster.hosts.prefix(2).allSatisfy { cluster.replica($0)?.isSuspect == false })
+    }
+
+    @Test func `a newer copy that is there is elected, in a term that nobody has used`() throws {
+        let cluster = try restored()
+        let newer = cluster.hosts[2]
+        try cluster.start(newer)
+        #expect(cluster.waitForLeader() === newer)
+        #expect(cluster.replica(newer)?.leadership.term == 1001)
+        #expect(cluster.run { cluster.hosts.allSatisfy { $0.machines[1001]?.texts.count == 4 } })
+    }
+}
