@@ -183,6 +183,24 @@ enum LogLines {
         )
     }
 
+    static func firstStateDamaged(_ replica: Replica, _ reason: String, _ logger: Logger) {
+        logger.error(
+            """
+            The first state of Raft group \(replica.id) cannot be read (\(reason)). No record is \
+            lost. It is fetched from another replica if one has it. Otherwise put this one file \
+            back from a backup, or wait until the log is next trimmed or compacted
+            """,
+            metadata: metadata(replica)
+        )
+    }
+
+    static func firstStateRepaired(_ replica: Replica, _ logger: Logger) {
+        logger.notice(
+            "The first state of Raft group \(replica.id) is whole again",
+            metadata: metadata(replica)
+        )
+    }
+
     static func snapshotLost(_ replica: Replica, to node: NodeID, _ logger: Logger) {
         logger.warning(
             """

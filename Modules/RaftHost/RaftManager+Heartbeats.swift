@@ -45,6 +45,7 @@ extension RaftManager {
             catchUpsWaiting: catchUps.count
         )
         tickPostponedStates()
+        tickFirstStates()
         tickHandovers()
         tickLines()
         summarizeDamage()

@@ -28,12 +28,36 @@ enum RepairMessage {
         return message
     }
 
-    /// Asks for the entries from 1 to 0: nobody answers, but the sender counts as damaged.
+    /// Asks for the entries from 2 to 1: nobody answers, but the sender counts as damaged.
     static func emptyQuestion(from: Replica, to node: NodeID) -> Message {
         var message = Message(type: .appendResponse, to: node, from: from.nodeID, term: from.term)
-        message.index = 1
+        message.index = 2
+        message.rejectHint = 1
         message.reject = true
         message.context = context
+        return message
+    }
+
+    /// Whether a question or an answer is about a saved state, and not about entries.
+    static func isAboutState(_ message: Message) -> Bool {
+        message.type == .append ? message.rejectHint != 0 : message.rejectHint == 0
+    }
+
+    /// Asks for the state after an entry. To an older release it is a question for no entries.
+    static func question(stateAfter index: LogIndex, from: Replica, to node: NodeID) -> Message {
+        var message = Message(type: .appendResponse, to: node, from: from.nodeID, term: from.term)
+        message.index = index
+        message.reject = true
+        message.context = context
+        return message
+    }
+
+    /// Answers with a state, in the place of the entry after which it was saved.
+    static func answer(state: StatePoint, from: Replica, to node: NodeID) -> Message {
+        let point = state.point
+        let entry = Entry(term: point.term, index: point.index, payload: Payload(state.state))
+        var message = answer([entry], from: from, to: node)
+        message.rejectHint = point.index
         return message
     }
 
@@ -96,10 +120,12 @@ extension RaftManager {
             !replica.isSuspect, replica.members.contains(message.from)
         else { return }
         if message.type == .append {
+            if RepairMessage.isAboutState(message) { return replica.takeFirstState(received) }
             take(message, for: replica)
         } else {
             replica.repairs.asked[message.from] = ticks
-            answer(message, of: replica)
+            guard RepairMessage.isAboutState(message) else { return answer(message, of: replica) }
+            replica.sendState(after: message.index, to: message.from)
         }
     }
 

@@ -77,6 +77,8 @@ public final class RaftManager {
     var baseQuestions: Deque<(Replica, ReceivedMessage)> = []
     /// Reads what is on disk, once that was asked for.
     var scrubber: Scrubber?
+    /// Replicas whose logs begin with a damaged state.
+    var damagedFirstStates: [Replica] = []
     /// Leaderships that somebody wants elsewhere.
     var handovers: [RaftGroupID: Handover] = [:]
     /// The heartbeats to each daemon that hosts a replica of a group that was ever led here.

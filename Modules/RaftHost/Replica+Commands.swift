@@ -75,7 +75,8 @@ extension Replica {
         return row
     }
 
-    private func saveState(after row: EntryRow) {
+    /// Saves the state as it is now, after the last applied entry.
+    func saveState(after row: EntryRow) {
         unsaved.begin()
         save(stateMachine.captureState(), after: row)
     }
@@ -138,9 +139,13 @@ extension Replica {
         }
     }
 
-    /// Sends a blank state if that at the log's beginning is not whole: the records are.
+    /// Sends a blank state if no whole one can be had: the records are whole.
     private func firstStateFailed(_ error: RaftLogError) {
         guard !isStopped, !isSuspect else { return log.finishRead(of: nil) }
+        if case .damaged = error {
+            noteFirstStateDamage("\(error)")
+            if findsWholeFirstState() { return log.finishRead(of: nil) }
+        }
         guard case .damaged = error, let blank = blankFirstState else {
             log.finishRead(of: nil)
             return readFailed(error)

@@ -25,6 +25,8 @@ struct Repairs {
     var told: [LogIndex: DamagedEntry] = [:]
     /// The last damaged entry that was to be left behind; no state is saved there.
     var leftBehind: LogIndex?
+    /// The state with which the log begins, if it is damaged.
+    var firstState: FirstStateRepair?
     /// Whether more than single entries cannot be read, and nobody else has them.
     var hidesEntries = false
     /// Whether all records before the log are to be fetched next, not only the damaged ones.

@@ -16,8 +16,6 @@ public struct ScrubProgress: Equatable, Sendable {
     public var findingCount = 0
     /// What was wrong at the first of them.
     public var findings: [String] = []
-    /// Whether the state with which the log begins is damaged; no other replica repairs that.
-    public var isFirstStateDamaged = false
 
     /// So many findings are kept word for word; the journal has all.
     static let findingsMax = 10
@@ -256,12 +254,15 @@ final class Scrubber {
             // No more is looked for than can be mended: the rest would be found in vain.
             if replica.repairs.entries.count >= Repairs.requestsMax { bytesLeft = 0 }
         }
+        if let path = slice.damagedFirstState {
+            manager.metrics.scrubFoundDamage.add()
+            replica.noteFirstStateDamage("\(path) is not whole")
+        }
         if part.isWanted, let path = slice.damagedFirstState {
-            progress[part.group]?.isFirstStateDamaged = true
             progress[part.group]?.findingCount += 1
             progress[part.group]?.findings.append(
-                "\(path), the state with which the log begins, is not whole. It holds no records "
-                    + "and is not repaired: it goes when the log is next trimmed or compacted"
+                "\(path), the state with which the log begins, is not whole. It holds no records. "
+                    + "If no other copy has it, it goes when the log is next trimmed or compacted"
             )
         }
         keep(next(of: part, slice), for: part)

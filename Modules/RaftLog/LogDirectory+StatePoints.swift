@@ -139,6 +139,56 @@ extension LogDirectory {
         read(group, on: writer.background, until: { _ in true }, body, completion: completion)
     }
 
+    /// Reads the state after an entry, for a replica whose log begins there.
+    ///
+    /// - Parameter completion: called on the housekeeper's thread; with nil if none is whole.
+    public func readState(
+        _ group: RaftGroupID,
+        after index: LogIndex,
+        completion: @escaping @Sendable (StatePoint?) -> Void
+    ) {
+        guard let store = writer.store(of: group) else { return completion(nil) }
+        let files = statePoints(store)
+        let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> StatePoint? in
+            guard let mark = reader.view.snapshot, mark.point.index == index else {
+                return try files.read(index)?.0
+            }
+            guard let snapshot = try self.loadSnapshot(group) else { return nil }
+            return StatePoint(point: mark.point, state: snapshot.data.copyBytes())
+        }
+        read(group, on: writer.background, until: { _ in true }, body) { completion(try? $0.get()) }
+    }
+
+    /// Writes the state with which a log begins again, and makes it durable.
+    ///
+    /// Nothing is written if its file is whole, or if the log begins elsewhere by now.
+    ///
+    /// - Parameter completion: called on the housekeeper's thread.
+    public func repairFirstState(
+        _ group: RaftGroupID,
+        with first: StatePoint,
+        completion: @escaping @Sendable (Result<Void, RaftLogError>) -> Void
+    ) {
+        guard let store = writer.store(of: group) else {
+            return completion(.failure(.unknownGroup(group)))
+        }
+        let (writer, files, cluster) = (writer, statePoints(store), cluster ?? ClusterID(.zero))
+        let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Void in
+            guard !writer.hasFailed else { throw .halted }
+            let start = reader.view.start
+            guard start == first.point, try files.read(start.index)?.0.point != start else {
+                return
+            }
+            let bytes = files.encoded(first.state, at: start, cluster)
+            try reading { () throws(DiskError) in try files.write(bytes, at: start.index) }
+            try self.keep(bytes, at: start.index, files)
+        }
+        read(group, on: writer.background, until: { _ in true }, body) { result in
+            if case .failure(let error) = result { writer.failIfBroken(error) }
+            completion(result)
+        }
+    }
+
     /// Forgets the entries whose records all lie before an offset, as far as a state point allows.
     ///
     /// The group's log hears of it by itself the next time it is used. Whole segments before its

@@ -55,7 +55,7 @@ enum ScrubTopicHandler {
         var answer = ScrubTopicResponse.ScrubbedPartition()
         answer.partitionIndex = partition.id
         answer.isUnderWay = progress.isUnderWay
-        answer.isDamaged = replica.isSuspect || replica.lacksEntries || progress.isFirstStateDamaged
+        answer.isDamaged = replica.isSuspect || replica.lacksEntries || replica.isFirstStateDamaged
         answer.bytesRead = Int64(clamping: progress.bytesRead)
         answer.bytesTotal = Int64(clamping: progress.bytesTotal)
         answer.findingCount = Int32(clamping: progress.findingCount)

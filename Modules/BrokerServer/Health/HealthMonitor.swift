@@ -126,10 +126,11 @@ final class HealthMonitor {
                 isDamaged: replica.isSuspect
             )
         }
+        let isDamaged = replica.lacksEntries || replica.failsToRead || replica.isFirstStateDamaged
         guard partition.leadership.isLeader else {
             return ClusterHealth.Partition(
                 hasLeader: partition.leadership.leader != .none,
-                isDamaged: replica.lacksEntries || replica.failsToRead
+                isDamaged: isDamaged
             )
         }
         let wanted = partition.replicasWanted ?? replica.configuration.voters.count
@@ -138,7 +139,7 @@ final class HealthMonitor {
             // A leader that has lost its majority serves nobody, but steps down only after a while.
             hasLeader: replica.isAnsweredByQuorum,
             lacksCopies: lags || replica.answeringVoters < wanted,
-            isDamaged: replica.lacksEntries || replica.failsToRead,
+            isDamaged: isDamaged,
             refusesAcksAll: partition.copiesMin > wanted
         )
     }

@@ -226,7 +226,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                 + "recover; see martlet-operations(7). " : ""
         return """
             \(repair), and readers and new copies stop there. If the broker's journal names \
-            offsets, martlet topic trim deletes all records up to them. \(whole)Look at the disk, \
+            offsets, martlet topic trim deletes all records up to them. \(whole)If it names only \
+            a first state, no record is lost, and it says what to do. Look at the disk, \
             too: dmesg; smartctl -a
             """
     }

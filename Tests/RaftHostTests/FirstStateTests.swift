@@ -1,0 +1,73 @@
+import Disk
+import LogCapture
+import Model
+import NIOCore
+import Raft
+import RaftHost
+import RaftLog
+import Testing
+
+/// The file of the state with which a log begins is damaged.
+@Suite struct FirstStateTests {
+    /// Trims the leader's log and damages its first state; returns what the file held.
+    private func damage(
+        _ leader: HostCluster.Host,
+        _ cluster: HostCluster
+    ) throws -> (path: String, bytes: [UInt8]) {
+        let replica = try #require(cluster.replica(leader))
+        replica.propose(batch("first"), .committed) { _ in }
+        replica.propose(.endSegment(time: 1)) { _ in }
+        replica.propose(batch("second"), .committed) { _ in }
+        _ = cluster.run(ticks: 5) { false }
+        leader.machines[1001]?.firstOffset = 1
+        leader.machines[1001]?.hasBlankState = true
+        replica.forgetRecords()
+        #expect(cluster.run { replica.log.firstIndex > 1 })
+        let path = try #require(leader.files.paths.first { $0.hasSuffix(".state") })
+        let bytes = try #require(leader.files.contents(of: path))
+        leader.files.flipBit(of: path, at: 80)
+        return (path, bytes)
+    }
+
+    private func started(hosts: Int32) throws -> (HostCluster, HostCluster.Host) {
+        let cluster = HostCluster(hosts: hosts)
+        cluster.keepsRecords = true
+        try cluster.startGroup()
+        return (cluster, try #require(cluster.waitForLeader()))
+    }
+
+    @Test func `what scrubbing finds is fetched from another replica`() throws {
+        let (cluster, leader) = try started(hosts: 3)
+        let (path, bytes) = try damage(leader, cluster)
+        leader.manager?.startScrubbing(every: .zero)
+        leader.manager?.scrub(1001)
+        #expect(cluster.run { leader.files.contents(of: path) == bytes })
+        #expect(cluster.run { cluster.replica(leader)?.isFirstStateDamaged == false })
+    }
+
+    @Test(arguments: [true, false])
+    func `a replica that lags gets no blank state`(isElsewhere: Bool) throws {
+        let (cluster, leader) = try started(hosts: 3)
+        let others = cluster.hosts.filter { $0 !== leader }
+        cluster.kill(others[0])
+        let (path, _) = try damage(leader, cluster)
+        if !isElsewhere { try others[1].files.remove(path) }
+        try cluster.start(others[0])
+        #expect(cluster.run(ticks: 300) { others[0].machines[1001]?.texts.last == "second" })
+        #expect(!leader.log.texts.contains { $0.contains("blank state") })
+        #expect(cluster.replica(leader)?.isFirstStateDamaged == !isElsewhere)
+    }
+
+    @Test func `an only copy saves what it knows, and is damaged until the file is back`() throws {
+        let (cluster, host) = try started(hosts: 1)
+        let (path, _) = try damage(host, cluster)
+        let replica = try #require(cluster.replica(host))
+        host.manager?.startScrubbing(every: .zero)
+        host.manager?.scrub(1001)
+        #expect(cluster.run { replica.isFirstStateDamaged })
+        #expect(!cluster.run(ticks: 20) { !replica.isFirstStateDamaged })
+        #expect(host.files.paths.contains { $0.hasSuffix(".recent") })
+        host.files.flipBit(of: path, at: 80)
+        #expect(cluster.run { !replica.isFirstStateDamaged })
+    }
+}
