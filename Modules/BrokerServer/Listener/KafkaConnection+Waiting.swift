@@ -24,7 +24,6 @@ extension KafkaConnection {
 
     /// Whether a request waits until earlier ones are answered.
     private func waitsForEarlier(_ frame: ByteBuffer) -> Bool {
-        let key: Int16? = frame.getInteger(at: frame.readerIndex)
-        return changes.holdBack(key) || (awaitsLongAnswer && hasLongAnswer(frame))
+        changes.holdBack(frame) || (awaitsLongAnswer && hasLongAnswer(frame))
     }
 }

@@ -276,7 +276,7 @@ extension KafkaConnection {
             requestBytes += request.memory
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
-            changes.begin(api)
+            changes.begin(api, slot: request.slot, frame)
             reader.itemsLeft = entry.itemsMax
             // A member may have a long pattern and many partitions; the pattern is used only once.
             if api != .consumerGroupHeartbeat {
@@ -310,7 +310,7 @@ extension KafkaConnection {
     ) {
         requestBytes -= request.memory
         if KafkaRequests.hasLongAnswers(request.api.rawValue) { awaitsLongAnswer = false }
-        changes.end(request.api)
+        changes.end(request.api, slot: request.slot)
         if request.slot == longSlot { longSlot = nil }
         guard !isClosed else {
             if let answer { drop(answer) }
