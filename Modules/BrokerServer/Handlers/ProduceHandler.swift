@@ -142,7 +142,7 @@ private struct PartitionProduce {
         let bytesMax = partition.messageBytesMax
         // The topic may allow more than the default, and no client repeats what was too large.
         let isEarly = records.readableBytes > bytesMax && !partition.knowsSettings
-        guard partition.acceptsBatches, !isEarly else {
+        guard partition.acceptsBatches, !isEarly, !broker.awaitsSettings(of: partition) else {
             // The replica may lead by the time at which the producer's next batch comes.
             let header = records.withUnsafeReadableBytes { RecordBatchHeader($0) }
             if let producer = header.flatMap({ ProducerBatch($0) }) {

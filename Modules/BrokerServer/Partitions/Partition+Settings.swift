@@ -1,12 +1,16 @@
 import Compaction
 import Metadata
 import Model
+import NIOCore
 import RaftLog
 
 extension Shard {
     /// Lets a partition follow what is configured for its topic.
     func configure(_ partition: Partition) {
         let configs = shared.metadata.configs(ofTopic: partition.topic)
+        // The name may still be that of a deleted topic.
+        let isKnown = shared.metadata.topic(partition.identity.topicID) != nil
+        partition.lacksSettingsSince = isKnown ? nil : partition.lacksSettingsSince ?? eventLoop.now
         partition.messageBytesMax = options.messageBytesMax(of: configs)
         if !partition.keepsState {
             let place = partition.identity.group.rawValue
@@ -35,6 +39,16 @@ extension Partition {
     ///
     /// Until then nothing may be given up by the default settings.
     var knowsSettings: Bool { produces.shard.shared.metadata.topic(named: topic) != nil }
+}
+
+extension Broker {
+    /// Whether producers have to come again, since the settings of the topic are on their way.
+    ///
+    /// If the controllers stay away, the partition serves by the default settings.
+    func awaitsSettings(of partition: Partition) -> Bool {
+        guard let since = partition.lacksSettingsSince, let controllers else { return false }
+        return controllers.standing == .led || eventLoop.now < since + .forControllers
+    }
 }
 
 extension BrokerOptions {

@@ -53,6 +53,8 @@ public final class Partition {
     /// How many replicas hold a batch before `acks=all` is answered; the topic's
     /// `min.insync.replicas`, and a majority in any case.
     var copiesMin = TopicConfigs.defaults.minInsyncReplicas
+    /// Since when the metadata lack the topic with this id; nil if they have it.
+    var lacksSettingsSince: NIODeadline?
     /// How many replicas are to keep up, as the metadata say; nil if they do not.
     var replicasWanted: Int?
     /// What a leader has committed lately; it shows which followers lag.

@@ -3,6 +3,8 @@ import InterBrokerProtocol
 import KafkaProtocol
 import Metadata
 import Model
+import NIOCore
+import NIOEmbedded
 import Testing
 
 @testable import BrokerServer
@@ -31,6 +33,46 @@ import Testing
         }
         #expect(knows == true)
         try await broker.stop()
+    }
+
+    @Test func `producers wait for the settings, unless the controllers stay away`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let controller = try #require(manual.broker.controllers as? TestController)
+        let name = try #require(TopicName("t"))
+        let creation = TopicCreation(
+            name: name,
+            topicID: TopicID(UniqueID(high: 7, low: 7)),
+            assignments: [[1]],
+            configs: TopicConfigs([ConfigEntry("cleanup.policy", "compact")])
+        )
+        var later = controller.cluster
+        _ = later.apply(.createTopic(creation), at: controller.cluster.version + 1)
+        controller.start(try #require(later.topic(name)))
+        let shard = manual.broker.shard
+        for _ in 0..<90 where shard.table.partition("t", 0)?.isConfirmedLeader != true {
+            manual.settle()
+            manual.loop.advanceTime(by: .milliseconds(100))
+        }
+        func writeWithoutKey() throws -> KafkaError? {
+            let client = try manual.connect()
+            let request = ServingTests.produceRequest("t", 0, testBatch(["x"]))
+            manual.receive(TestClient.frame(.produce, 9, request), on: client)
+            manual.settle()
+            let topic = try manual.produced(on: client).first?.responses.first
+            return topic?.partitionResponses.first.flatMap { KafkaError(rawValue: $0.errorCode) }
+        }
+        controller.standing = .leaderless
+        #expect(try writeWithoutKey() == .notLeaderOrFollower)
+        for _ in 0..<100 {
+            manual.loop.advanceTime(by: .milliseconds(100))
+            manual.settle()
+        }
+        #expect(try writeWithoutKey() == KafkaError.none)
+        controller.standing = .led
+        #expect(try writeWithoutKey() == .notLeaderOrFollower)
+        controller.commit(.createTopic(creation))
+        #expect(try writeWithoutKey() == .invalidRecord)
     }
 
     @Test func `no message is too large before the settings are known`() async throws {
