@@ -161,6 +161,13 @@ extension KafkaRequest {
 extension KafkaResponse {
     /// Writes how long the client is to wait, where the answer has a place for it.
     fileprivate mutating func tell(_ milliseconds: Int32, to request: KafkaRequest) {
+        if request.api == .produce, tail.count == 1 {
+            // The joined answer to a divided produce ends with the time, and no tagged fields.
+            let fromEnd = ProduceRequest.isFlexible(request.version) ? 5 : 4
+            let place = tail[0].writerIndex - fromEnd
+            tail[0].setInteger(milliseconds, at: place)
+            return
+        }
         guard KafkaVersions.beginsWithThrottleTime(request.api, request.version) else { return }
         let place = request.startResponse().count
         if head.readableBytes >= place + 4 {

@@ -137,6 +137,26 @@ struct ClientQuotaTests {
         #expect(try manual.answers(on: channel).readableBytes > 0)
     }
 
+    @Test(arguments: [Int16(7), 12])
+    func `a produce that is divided tells how long to wait`(version: Int16) async throws {
+        let broker = try await TestBroker.start()
+        try await broker.reference.run { broker in
+            let change = Self.limit(["producer_byte_rate": "1"])
+            _ = (broker.controllers as? TestController)?.commit(change)
+        }
+        var produce = ServingTests.produceRequest("absent", 0, nil)
+        produce.topicData[0].partitionData = (0..<Int32(1_500)).map { number in
+            var partition = ProduceRequest.TopicProduceData.PartitionProduceData()
+            partition.index = number
+            return partition
+        }
+        let client = try await broker.client()
+        let answer = try await client.call(.produce, version, produce, ProduceResponse.self)
+        #expect(answer.responses.first?.partitionResponses.count == 1_500)
+        #expect((8_000_000..<13_000_000).contains(answer.throttleTimeMs))
+        try await broker.stop()
+    }
+
     @Test func `a fetch gives no more than the quota allows, and says how long to wait`()
         async throws
     {
