@@ -60,6 +60,9 @@ public enum KafkaListener {
         let brokers = broker.others.areNone ? [only] : broker.others.brokers
         return ServerBootstrap(group: broker.eventLoop, childGroup: loops ?? broker.eventLoop)
             .serverChannelOption(.backlog, value: 1024)
+            // So many connections are accepted in a turn of the loop. With NIO's four, a full queue
+            // takes 256 turns: where turns are long, clients give up before that and queue again.
+            .serverChannelOption(.maxMessagesPerRead, value: 64)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // The kernel would take some MiB for each client that reads nothing, which count as

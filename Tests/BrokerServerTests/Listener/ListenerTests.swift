@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Model
+import NIOCore
 import Testing
 
 @testable import BrokerServer
@@ -53,6 +54,14 @@ import Testing
 }
 
 @Suite struct ConnectionLimitsTests {
+    @Test func `a full queue of connections is accepted in a few turns`() async throws {
+        let broker = try await TestBroker.start()
+        let queued = try await broker.listener.getOption(.backlog).get()
+        let eachTurn = try await broker.listener.getOption(.maxMessagesPerRead).get()
+        #expect(Int(queued) / Int(eachTurn) <= 16)
+        try await broker.stop()
+    }
+
     @Test func `connections are limited in total and for each address`() {
         var limits = ConnectionLimits(totalMax: 3, perAddressMax: 2)
         #expect(limits.admit("a") == nil)

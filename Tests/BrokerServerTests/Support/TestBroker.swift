@@ -28,7 +28,7 @@ final class TestBroker: Sendable {
     /// The housekeeper, and those that read for clients.
     private let readers: [ThreadExecutor]
     private let directory: LogDirectory
-    private let listener: any Channel
+    let listener: any Channel
     /// What the controllers knew when this broker stopped.
     private let metadata = Mutex<ClusterMetadata?>(nil)
 
