@@ -11,6 +11,7 @@ struct DiskView {
     var limits = DiskLimits()
     var state = DiskState.ample
     var percentFree = 100.0
+    var bytesFree = Int.max
     /// Whether something that is stored waits for room, or all writing does.
     var isShort = false
     /// While it is full: so many bytes of clients' records followers here still take.
@@ -111,6 +112,7 @@ extension RaftManager {
         storage.metrics.bytesFree.set(Int(clamping: look.room.disk.bytesFree))
         storage.metrics.bytes.set(Int(clamping: look.room.disk.bytesTotal))
         storage.disk.percentFree = look.percentFree
+        storage.disk.bytesFree = Int(clamping: look.room.disk.bytesFree)
         storage.disk.isShort = look.room.isShort
         let before = storage.disk.state
         let state = before.next(
@@ -253,6 +255,9 @@ extension Replica {
     /// Not while the log itself is short of room here: what is left is for terms, votes, members
     /// and deletions, without which nothing would ever get better.
     public var takesOwnRecords: Bool { !storage.isShort }
+
+    /// How many bytes were free on its disk at the last look, which may be a second old.
+    public var diskBytesFree: Int { storage.disk.bytesFree }
 
     /// Whether the disk is full and the write-ahead log takes only some dozens of small entries.
     ///

@@ -22,6 +22,8 @@ final class DelayLeader {
     private lazy var letters = DueMessageWriter(.dead, self)
     private lazy var checks = HalfChecks(self)
     private var isMoving = false
+    /// So many bytes the move has still to write, at least, before the oldest segment can go.
+    private var bytesToMove = 0
     /// When messages were last moved, and how many bytes the partition had applied by then.
     private var lastMove: (time: Int64, bytes: UInt64)?
     /// The last applied entry when the disks were found full; nil while they have room.
@@ -143,12 +145,24 @@ extension DelayLeader {
         {
             return
         }
+        let firstEnd = held.segmentEnd(after: oldest) ?? end
+        let room = roomForMove
+        bytesToMove = 0
+        held.messages.visit(before: firstEnd) { message in
+            bytesToMove += message.length
+            return bytesToMove <= room
+        }
         isMoving = true
         // With little room, one segment goes before the messages of the next one are written.
-        move(after: 0, before: fullSince == nil ? end : held.segmentEnd(after: oldest) ?? end)
+        move(after: 0, before: fullSince == nil ? end : firstEnd)
     }
 
+    /// How many bytes may still be moved. For one step there is the reserve.
+    private var roomForMove: Int { max(partition.replica?.diskBytesFree ?? 0, Self.moveBytesMax) }
+
     private func move(after id: UInt64, before end: LogIndex) {
+        // Half a move frees nothing, and takes the room that is needed to cancel the messages.
+        guard bytesToMove <= roomForMove else { return endMove(isDone: false) }
         var (messages, bytes) = ([HeldMessage](), 0)
         held.messages.visit(after: id, before: end) { message in
             messages.append(message)
@@ -158,6 +172,7 @@ extension DelayLeader {
         guard let last = messages.last, partition.replica?.takesOwnRecords == true else {
             return endMove(isDone: messages.isEmpty)
         }
+        bytesToMove -= bytes
         partition.read(messages) { found in
             (found.map { DelayNote.Step.move(id: $0.id, length: $0.length) }, found.allBytes)
         } completion: { [weak self] made, _ in

@@ -156,6 +156,35 @@ private final class CalmCluster: SimulatedCluster {
         #expect(cluster.violation == nil)
     }
 
+    @Test func `held messages are moved only if the disk has room for all of a segment`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["martlet.delay.enable": "true"])
+        let (host, shard, partition) = try #require(cluster.leading)
+        let replica = try #require(partition.replica)
+        shard.delays.now = { 0 }
+        var bytes: [UInt8] = []
+        StoredMessage.append(
+            Record(key: nil, value: .init(repeating: 1, count: 50_000)),
+            to: &bytes
+        )
+        let step = DelayNote.Step.add(.delayed, due: Self.day, name: "", length: bytes.count)
+        for _ in 0..<22 { partition.propose([step], bytes) { _ in } }
+        replica.storage.disk.bytesFree = 21 * bytes.count
+        partition.endSegment(now: shard.unixMilliseconds)
+        cluster.touch(host)
+        cluster.until(20_000_000, "the segment has ended") {
+            partition.delays?.held.segmentEnd(notAfter: 0) != nil
+        }
+        let delays = try #require(partition.delays)
+        let oldest = delays.held.messages.oldestEntry
+        cluster.pass(3_000_000)
+        #expect(delays.held.messages.oldestEntry == oldest)
+        replica.storage.disk.bytesFree = 22 * bytes.count
+        cluster.until(20_000_000, "the move") { delays.held.messages.oldestEntry != oldest }
+        #expect(cluster.violation == nil)
+    }
+
     @Test func `no half message is decided while the topic's settings are not known`() throws {
         let cluster = try CalmCluster(seed: 1)
         defer { cluster.end() }
