@@ -58,6 +58,8 @@ public final class Broker {
     let producerIDs: ProducerIDs
     /// What tells partitions how transactions have ended.
     private(set) lazy var markers = TransactionMarkers(self)
+    /// What asks coordinators whether partitions belong to transactions.
+    private lazy var verifications = TransactionVerifications(self)
     /// What coordinates transactions.
     private(set) lazy var transactions = TransactionCoordinator(self)
     /// What writes the broker's own records, such as dead letters, to any topic.
@@ -167,7 +169,7 @@ public final class Broker {
         serveShares()
         shard.recordWriter = recordWriter
         shard.transactions = transactions
-        shard.transactionVerifier = TransactionVerifications(self)
+        shard.transactionVerifier = verifications
     }
 
     /// The broker as other threads may hold it.
@@ -217,6 +219,7 @@ public final class Broker {
         if ticks % 10 == 0 { lookAtPartitions() }
         shard.tick(ticks, isLed: controllers?.standing == .led)
         markers.tick(at: now)
+        verifications.tick()
         clients.tick(ticks, at: now)
         longRequests.tick()
         recorder?.tick(at: now)

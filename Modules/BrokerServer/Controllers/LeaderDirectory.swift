@@ -93,7 +93,12 @@ struct LeaderDirectory {
 
     /// The same for another broker, which reaches all.
     func coordinator(of key: String, in topic: TopicName) -> BrokerID? {
+        group(of: key, in: topic).flatMap { leader(of: $0)?.node.broker }
+    }
+
+    /// The Raft group of the partition that a consumer group or a transactional id belongs to.
+    func group(of key: String, in topic: TopicName) -> RaftGroupID? {
         guard let count = metadata.partitionCount(of: topic.text), count > 0 else { return nil }
-        return leader(of: topic.text, coordinatorPartition(for: key, of: count))?.broker
+        return metadata.partition(topic.text, coordinatorPartition(for: key, of: count))?.group
     }
 }

@@ -14,6 +14,7 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
 
     private struct Waiting {
         let question: Question
+        let group: RaftGroupID?
         let completion: (Answer?) -> Void
     }
 
@@ -21,6 +22,8 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     private let send: Send
     private let textBytes: (Question) -> Int
     private var waiting: [BrokerID: Deque<Waiting>] = [:]
+    /// The questions of the calls under way; nil for those that were given up.
+    private var sent: [BrokerID: [Waiting?]] = [:]
     /// The brokers that are being asked, or are at the end of this turn.
     private var asked: Set<BrokerID> = []
 
@@ -44,15 +47,46 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
 
     /// Asks a broker.
     ///
-    /// - Parameter completion: called once, with nil if there is no answer: nobody knows then
-    ///   whether the broker has got the question.
-    func ask(_ question: Question, of broker: BrokerID, completion: @escaping (Answer?) -> Void) {
+    /// - Parameters:
+    ///   - group: the Raft group as whose leader the broker is asked; see `followLeaders`.
+    ///   - completion: called once, with nil if there is no answer: nobody knows then whether the
+    ///     broker has got the question.
+    func ask(
+        _ question: Question,
+        of broker: BrokerID,
+        leading group: RaftGroupID? = nil,
+        completion: @escaping (Answer?) -> Void
+    ) {
         guard waiting[broker]?.count ?? 0 < Self.waitingMax else { return completion(nil) }
-        waiting[broker, default: []].append(Waiting(question: question, completion: completion))
+        waiting[broker, default: []].append(
+            Waiting(question: question, group: group, completion: completion)
+        )
         guard asked.insert(broker).inserted else { return }
         // What comes in the same turn goes with it.
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.execute { bound.value.callNext(broker) }
+    }
+
+    /// Gives up the questions whose groups have another leader by now, so that it can be asked.
+    ///
+    /// A call to a machine that has gone takes much longer to fail than an election takes.
+    /// - Parameter leader: who leads a group; nil if that is not known.
+    func followLeaders(_ leader: (RaftGroupID) -> BrokerID?) {
+        var givenUp: [Waiting] = []
+        for broker in asked.sorted() {
+            func stays(_ one: Waiting) -> Bool {
+                guard let group = one.group, let new = leader(group), new != broker else {
+                    return true
+                }
+                givenUp.append(one)
+                return false
+            }
+            for (place, one) in (sent[broker] ?? []).enumerated() {
+                if let one, !stays(one) { sent[broker]?[place] = nil }
+            }
+            waiting[broker] = waiting[broker]?.filter(stays)
+        }
+        for one in givenUp { one.completion(nil) }
     }
 
     private func callNext(_ broker: BrokerID) {
@@ -67,12 +101,13 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
             taken.append(one)
             bytes += textBytes(one.question)
         }
-        let batch = taken
-        waiting[broker]?.removeFirst(batch.count)
-        send(broker, batch.map(\.question)) { [weak self] answers in
+        waiting[broker]?.removeFirst(taken.count)
+        sent[broker] = taken
+        send(broker, taken.map(\.question)) { [weak self] answers in
+            let batch = self?.sent.removeValue(forKey: broker) ?? []
             let isWhole = answers?.count == batch.count
             for (place, one) in batch.enumerated() {
-                one.completion(isWhole ? answers?[place] : nil)
+                one?.completion(isWhole ? answers?[place] : nil)
             }
             self?.callNext(broker)
         }

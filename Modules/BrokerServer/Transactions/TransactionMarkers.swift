@@ -65,8 +65,9 @@ final class TransactionMarkers: TransactionMarkerSender {
         attempt(delivery)
     }
 
-    /// Tries again what has failed; called ten times a second.
+    /// Tries again what has failed or has gone to a former leader; called ten times a second.
     func tick(at now: NIODeadline) {
+        calls.followLeaders { broker.leaders.leader(of: $0)?.node.broker }
         guard !failed.isEmpty else { return }
         let due = failed.filter { $0.time <= now }
         guard !due.isEmpty else { return }
@@ -93,7 +94,8 @@ final class TransactionMarkers: TransactionMarkerSender {
                 self?.ended(delivery, $0)
             }
         }
-        calls.ask(EndedTransaction(marker, in: group), of: leader) { [weak self] code in
+        calls.ask(EndedTransaction(marker, in: group), of: leader, leading: group) {
+            [weak self] code in
             let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
             self?.ended(delivery, error ?? .networkException)
         }

@@ -43,18 +43,22 @@ final class TransactionVerifications: TransactionVerifier {
             partitionID: PartitionID(partition),
             adds: adds
         )
-        guard let leader = broker.leaders.coordinator(of: transactionalID, in: .transactionState)
+        guard let group = broker.leaders.group(of: transactionalID, in: .transactionState),
+            let leader = broker.leaders.leader(of: group)?.node.broker
         else {
             return completion(.coordinatorNotAvailable)
         }
         guard leader != broker.options.brokerID else {
             return broker.verify(question) { completion(Self.produceError($0)) }
         }
-        calls.ask(question, of: leader) { code in
+        calls.ask(question, of: leader, leading: group) { code in
             let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
             completion(Self.produceError(error ?? .coordinatorNotAvailable))
         }
     }
+
+    /// Ends the waits for former coordinators; called ten times a second.
+    func tick() { calls.followLeaders { broker.leaders.leader(of: $0)?.node.broker } }
 
     /// Translates a coordinator's error into the one that producers expect from a partition.
     private static func produceError(_ error: KafkaError) -> KafkaError {

@@ -44,11 +44,11 @@ import Testing
         var isWanted = true
         var hasMajority = true
 
-        init() throws {
+        init(farOn brokers: [BrokerID] = [2]) throws {
             manual = try ManualBroker(brokers: others)
             let controller = try #require(manual.broker.controllers as? TestController)
-            controller.register(2)
-            controller.place("far", on: [2])
+            for broker in brokers { controller.register(broker.rawValue) }
+            controller.place("far", on: brokers)
             try lead(by: 2, term: 3)
         }
 
@@ -113,6 +113,25 @@ import Testing
         #expect(stage.others.calls.last?.markers.map(\.producerID) == [3, 4])
         stage.others.calls[1].answer([0, 0])
         #expect(stage.told == [1, 2, 3, 4] && stage.others.calls.count == 2)
+        stage.manual.close()
+    }
+
+    @Test func `ends do not wait for a silent broker when another one leads`() throws {
+        let stage = try Stage(farOn: [2, 3])
+        stage.end(producer: 1)
+        stage.manual.settle()
+        stage.end(producer: 2)
+        stage.pass(.seconds(10))
+        #expect(stage.others.calls.map(\.target.id) == [2])
+        try stage.lead(by: 3, term: 4)
+        stage.pass(.seconds(10))
+        try #require(stage.others.calls.map(\.target.id) == [2, 3])
+        stage.others.calls[1].answer([0, 0])
+        #expect(stage.told == [1, 2])
+        // A late answer counts no more, and nothing is left to send.
+        stage.others.calls[0].answer([0])
+        stage.pass(.seconds(10))
+        #expect(stage.told == [1, 2] && stage.others.calls.count == 2)
         stage.manual.close()
     }
 
