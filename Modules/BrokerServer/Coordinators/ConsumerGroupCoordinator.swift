@@ -129,7 +129,10 @@ final class ConsumerGroupCoordinator {
         )
         partition.surroundings = surroundings.modern
         let logger = logger
-        partition.loaded = { BrokerLogLines.loadedGroups(of: $0, logger) }
+        partition.loaded = {
+            let groups = "\($0.store.groups.count) groups"
+            BrokerLogLines.coordinating(groups, of: .consumerOffsets, $0, logger)
+        }
         partition.lackedRoom = { BrokerLogLines.noRoom(forGroup: $1, in: $0, logger) }
         partition.removedLate = { BrokerLogLines.removed($0, fromGroup: $1, logger) }
         partitions[number] = partition
@@ -222,27 +225,6 @@ extension ModernGroupSurroundings {
 }
 
 extension BrokerLogLines {
-    static func loadedGroups(of partition: OffsetsPartition, _ logger: Logger) {
-        let topic = TopicName.consumerOffsets.text
-        let metadata: Logger.Metadata = [
-            "MARTLET_TOPIC": "\(topic)", "MARTLET_PARTITION": "\(partition.partition)",
-        ]
-        logger.info(
-            """
-            Coordinating \(partition.store.groups.count) groups of \(topic)-\(partition.partition)
-            """,
-            metadata: metadata
-        )
-        guard partition.unreadableRecords > 0 else { return }
-        logger.error(
-            """
-            Cannot read \(partition.unreadableRecords) records of \(topic)-\(partition.partition): \
-            written by a newer release, or damaged
-            """,
-            metadata: metadata
-        )
-    }
-
     static func noRoom(forGroup group: String, in partition: OffsetsPartition, _ logger: Logger) {
         let topic = TopicName.consumerOffsets.text
         let largest = partition.largestGroups(5).map { "\(quoted($0.id)) (\($0.bytes) bytes)" }

@@ -11,20 +11,10 @@ import Telemetry
 /// - Thread: the event loop of the partition's Raft group only.
 /// - Invariant: a record is written only in the term in which the live groups were made.
 final class OffsetsPartition {
-    /// Whether this broker coordinates the groups.
-    enum Phase: Equatable {
-        /// Another broker does, or none.
-        case away
-        /// This one leads, but does not know yet what is committed.
-        case loading
-        /// This one does, in this term.
-        case active(Term)
-    }
-
     let partition: PartitionID
     let settings: ConsumerGroupSettings
     let metrics: CoordinatorMetrics
-    private(set) var phase = Phase.away
+    private(set) var phase = CoordinatorPhase.away
     private(set) var store = StoredGroups()
     /// Records that could not be read: from a newer release, or damaged.
     private(set) var unreadableRecords = 0
@@ -94,8 +84,7 @@ final class OffsetsPartition {
 
 // MARK: The partition's log
 
-extension OffsetsPartition {
-    /// Takes a committed batch.
+extension OffsetsPartition: CoordinatorPartition {
     func replay(_ batch: [UInt8], baseOffset: Offset) {
         if let marker = TransactionMarker(batch: batch) {
             // The transaction's offsets count now, or never will.
@@ -189,22 +178,13 @@ extension OffsetsPartition {
     }
 
     /// Drops the live groups; whoever waits must look for the coordinator again.
-    private func unload(to next: Phase) {
+    private func unload(to next: CoordinatorPhase) {
         phase = next
         let dropped = groups
         (groups, modern, modernWrites, room) = ([:], [:], [:], GroupRoom())
         (wakeAt, modernWakeAt) = (.distantFuture, .distantFuture)
         for var group in dropped.values { perform(group.die(.notCoordinator), of: group.id) }
         precondition(waiting.isEmpty, "\(waiting.count) requests wait without a group")
-    }
-
-    /// Why nothing can be answered here at present; nil if everything can.
-    var unavailable: KafkaError? {
-        switch phase {
-        case .away: .notCoordinator
-        case .loading: .coordinatorLoadInProgress
-        case .active: nil
-        }
     }
 }
 
@@ -445,11 +425,7 @@ extension OffsetsPartition {
         var error: KafkaError?
         for batch in batches {
             log.append(batch) { outcome in
-                switch outcome {
-                case .done(_, _, term): break
-                case .done, .notLeader: error = error ?? .notCoordinator
-                case .refused, .uncopied: error = error ?? .coordinatorNotAvailable
-                }
+                error = error ?? outcome.coordinatorError(in: term)
                 missing -= 1
                 if missing == 0 { completion(error) }
             }

@@ -68,16 +68,12 @@ public final class Partition {
     var isInPurgatoryQueue = false
     /// Whether waiting fetches must answer even without enough data.
     var mustWakeFetches = false
-    /// The groups that this partition keeps, if it is one of `__consumer_offsets`.
-    var groups: OffsetsPartition? {
-        didSet { if groups != nil { (retention, compaction) = (.ofState, nil) } }
-    }
-    /// The transactional ids that this partition keeps, if it is one of `__transaction_state`.
-    var transactionalIDs: TransactionsPartition? {
-        didSet { if transactionalIDs != nil { (retention, compaction) = (.ofState, nil) } }
+    /// The groups or the transactional ids that this partition keeps, if it is a coordinator's.
+    var coordinated: (any CoordinatorPartition)? {
+        didSet { if keepsState { (retention, compaction) = (.ofState, nil) } }
     }
     /// Whether a coordinator's state is all that counts of the log: its older records may go.
-    var keepsState: Bool { groups != nil || transactionalIDs != nil }
+    var keepsState: Bool { coordinated != nil }
     /// The Raft replica, from its start to its stop.
     private(set) var replica: Replica?
 
@@ -165,10 +161,8 @@ public final class Partition {
     /// Lets go of the replica: its group is stopped.
     func detach() {
         replica = nil
-        groups?.stopped()
-        groups = nil
-        transactionalIDs?.stopped()
-        transactionalIDs = nil
+        coordinated?.stopped()
+        coordinated = nil
         delays.take()?.stopped()
         failDuplicates()
         failConfirmations()
@@ -227,8 +221,7 @@ extension Partition: StateMachine {
         }
         highWatermark = row.nextOffset
         delays?.takeBatch(row, checksum: RecordBatchHeader(bytes)?.crc)
-        groups?.replay(bytes, baseOffset: row.baseOffset)
-        transactionalIDs?.replay(bytes)
+        coordinated?.replay(bytes, baseOffset: row.baseOffset)
     }
 
     /// Goes on without a batch that nobody has any more.
@@ -279,8 +272,7 @@ extension Partition: StateMachine {
             stableBytes,
             producers.transactions.open.first?.bytesBefore ?? appliedBytes
         )
-        groups?.replay(payload.copyBytes(), baseOffset: row.baseOffset)
-        transactionalIDs?.replay(payload.copyBytes())
+        coordinated?.replay(payload.copyBytes(), baseOffset: row.baseOffset)
         shareLeader?.offer()
         if !waitingFetches.isEmpty { observer?.partitionMoved(self) }
     }
@@ -348,8 +340,7 @@ extension Partition: StateMachine {
             if old.isLeader { mustWakeFetches = true }
         }
         if new.isConfirmed, !old.isConfirmed { mustWakeFetches = true }
-        groups?.leadershipChanged(new)
-        transactionalIDs?.leadershipChanged(new)
+        coordinated?.leadershipChanged(new)
         followLeadershipWithShares(isNewTerm: new.term != old.term)
         delays?.leadershipChanged()
         if mustWakeFetches { observer?.partitionMoved(self) }
@@ -373,8 +364,7 @@ extension Partition: StateMachine {
             history: history,
             producers: producers
         )
-        if let groups { state.coordinatorRecords = groups.captureRecords() }
-        if let transactionalIDs { state.coordinatorRecords = transactionalIDs.captureRecords() }
+        if let coordinated { state.coordinatorRecords = coordinated.captureRecords() }
         if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
         if let held = delays?.held, !held.isEmpty { state.sections[.delays] = { held.encoded() } }
         let captured = state
@@ -440,15 +430,14 @@ extension Partition: StateMachine {
         acceptedTarget = state.acceptedTarget
         history = state.history
         producers = state.producers
-        groups?.restore(state.coordinatorRecords())
-        transactionalIDs?.restore(state.coordinatorRecords())
+        coordinated?.restore(state.coordinatorRecords())
         retention.stateBytes = UInt64(snapshot.count)
         return true
     }
 }
 
 extension Partition: OffsetsLog {
-    /// Appends a batch of group records and waits for its commit.
+    /// Appends a coordinator's batch and waits for its commit.
     public func append(_ batch: [UInt8], completion: @escaping (ProposalOutcome) -> Void) {
         appendOwn(batch, completion: completion)
     }

@@ -243,12 +243,12 @@ extension Shard {
         )
         configure(partition)
         if identity.topicName == TopicName.consumerOffsets.text {
-            partition.groups = coordinator.makeOffsetsPartition(identity.partition, log: partition)
-        } else if identity.topicName == TopicName.transactionState.text {
-            partition.transactionalIDs = transactions?.makePartition(
+            partition.coordinated = coordinator.makeOffsetsPartition(
                 identity.partition,
                 log: partition
             )
+        } else if identity.topicName == TopicName.transactionState.text {
+            partition.coordinated = transactions?.makePartition(identity.partition, log: partition)
         }
         return partition
     }

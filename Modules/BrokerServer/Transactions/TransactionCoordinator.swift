@@ -68,8 +68,7 @@ final class TransactionCoordinator {
     /// Makes one partition of `__transaction_state`.
     ///
     /// Called once when the replica is set up, before anything is replayed. `log` is held weakly.
-    func makePartition(_ number: PartitionID, log: any TransactionStateLog) -> TransactionsPartition
-    {
+    func makePartition(_ number: PartitionID, log: any CoordinatorLog) -> TransactionsPartition {
         let partition = TransactionsPartition(
             partition: number,
             log: log,
@@ -77,7 +76,10 @@ final class TransactionCoordinator {
             surroundings: surroundings
         )
         let logger = logger
-        partition.loaded = { BrokerLogLines.loadedTransactions(of: $0, logger) }
+        partition.loaded = {
+            let ids = "\($0.store.count) transactional ids"
+            BrokerLogLines.coordinating(ids, of: .transactionState, $0, logger)
+        }
         partition.lackedRoom = { [troubles] in troubles.note(.transactionalIDs(number)) }
         let (committed, aborted) = (committed, aborted)
         partition.completed = { ($0 == .completeCommit ? committed : aborted).add() }
@@ -154,26 +156,6 @@ extension Broker {
 }
 
 extension BrokerLogLines {
-    static func loadedTransactions(of partition: TransactionsPartition, _ logger: Logger) {
-        let place = "\(TopicName.transactionState)-\(partition.partition)"
-        let metadata: Logger.Metadata = [
-            "MARTLET_TOPIC": "\(TopicName.transactionState)",
-            "MARTLET_PARTITION": "\(partition.partition)",
-        ]
-        logger.info(
-            "Coordinating \(partition.store.count) transactional ids of \(place)",
-            metadata: metadata
-        )
-        guard partition.unreadableRecords > 0 else { return }
-        logger.error(
-            """
-            Cannot read \(partition.unreadableRecords) records of \(place): written by a newer \
-            release, or damaged
-            """,
-            metadata: metadata
-        )
-    }
-
     static func transactionTimedOut(
         _ id: String,
         _ metadata: TransactionMetadata,

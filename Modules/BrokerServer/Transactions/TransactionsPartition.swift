@@ -54,7 +54,7 @@ final class TransactionsPartition {
     let partition: PartitionID
     let settings: TransactionCoordinatorSettings
     /// Whether this broker coordinates the ids.
-    private(set) var phase = OffsetsPartition.Phase.away
+    private(set) var phase = CoordinatorPhase.away
     /// What is stored of each transactional id: a function of the committed records.
     private(set) var store: [String: TransactionMetadata] = [:]
     /// Records that could not be read: from a newer release, or damaged.
@@ -68,7 +68,7 @@ final class TransactionsPartition {
     /// Called when a transaction was aborted because it has lasted too long.
     var timedOut: (String, TransactionMetadata) -> Void = { _, _ in }
 
-    private weak var log: (any TransactionStateLog)?
+    private weak var log: (any CoordinatorLog)?
     private let surroundings: Surroundings
     /// The room that the ids in `store` take, and the room for records that are being written.
     private var room = TransactionalIDRoom()
@@ -110,7 +110,7 @@ final class TransactionsPartition {
     /// Makes a partition without ids; `log` is held weakly.
     init(
         partition: PartitionID,
-        log: any TransactionStateLog,
+        log: any CoordinatorLog,
         settings: TransactionCoordinatorSettings,
         surroundings: Surroundings
     ) {
@@ -118,15 +118,6 @@ final class TransactionsPartition {
         self.log = log
         self.settings = settings
         self.surroundings = surroundings
-    }
-
-    /// Why nothing can be answered here at present; nil if everything can.
-    var unavailable: KafkaError? {
-        switch phase {
-        case .away: .notCoordinator
-        case .loading: .coordinatorLoadInProgress
-        case .active: nil
-        }
     }
 
     /// The partitions of an id's transaction; once it has ended, those that do not know it yet.
@@ -137,8 +128,8 @@ final class TransactionsPartition {
 
 // MARK: The partition's log
 
-extension TransactionsPartition {
-    func replay(_ batch: [UInt8]) {
+extension TransactionsPartition: CoordinatorPartition {
+    func replay(_ batch: [UInt8], baseOffset _: Offset = 0) {
         unreadableRecords += TransactionRecordCodec.read(batch) {
             let id = $0.transactionalID
             room.replace(store[id], by: $0.metadata, of: id)
@@ -185,7 +176,7 @@ extension TransactionsPartition {
     }
 
     /// Forgets what belongs to a term; whoever waits must look for the coordinator again.
-    private func unload(to next: OffsetsPartition.Phase) {
+    private func unload(to next: CoordinatorPhase) {
         phase = next
         changing = [:]
         deadlines = [:]
@@ -341,12 +332,8 @@ extension TransactionsPartition {
             self?.comingRoom.add(-1, growth, of: creator)
             guard let self, self.phase == .active(term) else { return completion(.notCoordinator) }
             self.changing[id] = nil
-            var error: KafkaError?
-            switch outcome {
-            case .done(_, _, term): self.follow(id)
-            case .done, .notLeader: error = .notCoordinator
-            case .refused, .uncopied: error = .coordinatorNotAvailable
-            }
+            let error = outcome.coordinatorError(in: term)
+            if error == nil { self.follow(id) }
             completion(error)
             self.resume(id)
         }

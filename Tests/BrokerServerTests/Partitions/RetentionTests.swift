@@ -433,7 +433,7 @@ import Testing
         }
         try await eventually("the records before a state are forgotten") {
             try await broker.reference.run { broker in
-                broker.shard.table.all.contains { $0.groups != nil && $0.logStartOffset > 0 }
+                broker.shard.table.all.contains { $0.keepsState && $0.logStartOffset > 0 }
             }
         }
         await client.close()

@@ -6,7 +6,7 @@ import RaftHost
 @testable import BrokerServer
 
 /// The log of one partition of `__transaction_state`, played by a test.
-final class FakeTransactionLog: TransactionStateLog {
+final class FakeTransactionLog: CoordinatorLog {
     var leadership = Leadership.unknown
     /// Every batch that was committed, in order.
     private(set) var committed: [[UInt8]] = []
