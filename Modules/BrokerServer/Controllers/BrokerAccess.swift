@@ -2,7 +2,7 @@ public import InterBroker
 public import InterBrokerProtocol
 public import NIOCore
 
-/// The other brokers, as transactions need them.
+/// The other brokers, as transactions, share groups and dead letters need them.
 ///
 /// - Thread: the event loop of its shard; completions come there too.
 public protocol BrokerAccess: AnyObject {

@@ -40,9 +40,9 @@ public final class Partition {
     private(set) var acceptedTarget: MetadataVersion = 0
     /// Bytes of batches applied since the process started; only differences mean something.
     private(set) var appliedBytes: UInt64 = 0
-    /// The same for what lies before the last stable offset.
+    /// The part of `appliedBytes` that lies before the last stable offset.
     private(set) var stableBytes: UInt64 = 0
-    /// The same for the notes that count towards segments.
+    /// Like `appliedBytes`, for the notes that count towards segments.
     var noteBytes: UInt64 = 0
     /// What was written while this replica led, and read from it, since the history's last look.
     var traffic = Traffic()

@@ -1,7 +1,7 @@
 import DequeModule
 import Model
 
-/// What is asked of one record batch of an idempotent producer, or of a marker.
+/// What the header of an idempotent producer's batch, or of a marker, says of its producer.
 public struct ProducerBatch: Equatable, Sendable {
     /// What a batch is to its producer's transaction.
     public enum Kind: UInt8, Sendable {

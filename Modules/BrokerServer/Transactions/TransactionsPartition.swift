@@ -73,7 +73,7 @@ final class TransactionsPartition {
     /// The room that the ids in `store` take, and the room for records that are being written.
     private var room = TransactionalIDRoom()
     private var comingRoom = TransactionalIDRoom()
-    /// The ids with a change under way, and whether it only adds partitions.
+    /// The ids with a change under way; the value is true if that change only adds partitions.
     private var changing: [String: Bool] = [:]
     private var parked: [String: Deque<Job>] = [:]
     private var parkedCount = 0
