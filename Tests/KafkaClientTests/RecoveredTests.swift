@@ -95,6 +95,24 @@ import Testing
         }
     }
 
+    @Test func `the results of all that is committed lie before the ends`() async throws {
+        try await Self.withLog(old: [], new: []) { broker, client in
+            await broker.with { state in
+                // Before each request, a program writes a record and commits.
+                state.mischief = { [unowned state] _, _ in
+                    state.topics["orders"]?[0].nextOffset += 1
+                    state.groups["quick"] = [Self.key: state.topics["orders"]?[0].nextOffset ?? 0]
+                    return .none
+                }
+            }
+            let found = try await client.commitsAndEnds(of: [Self.name])
+            let commits = try found.commits.get()
+            let committed = try #require(commits.offsets["quick"]?[Self.name])
+            let end = try #require(found.ends[Self.name])
+            #expect(committed.offset <= end.offset)
+        }
+    }
+
     @Test func `no group is missing in a cluster that never had one`() async throws {
         try await Self.withLog(old: [], new: []) { broker, client in
             await broker.with { $0.leaders[Self.key] = -1 }

@@ -56,7 +56,7 @@ struct BackUp: ToolCommand {
                 try await run.prepare(topics)
                 await run.tellOfNotCopied()
                 try await run.copyRecords()
-                try await run.copyCommits()
+                try run.copyCommits()
                 run.showResult()
             }
         } catch let error as BackupError {

@@ -14,6 +14,8 @@ final class BackupRun: Sendable {
         var writers: [PartitionName: BackupWriter] = [:]
         /// The topics that this run copies.
         var topics: Set<String> = []
+        /// What groups had committed when this run began.
+        var commits: Result<GroupCommits, KafkaClientError> = .success(GroupCommits())
         var bytes = 0
     }
 
@@ -56,7 +58,7 @@ final class BackupRun: Sendable {
             topic.partitions.map { PartitionName(topic.name, $0.id) }
         }
         let starts = try await client.everyOffset(of: partitions, at: .earliest)
-        let latest = try await client.ends(of: partitions)
+        let (commits, latest) = try await client.commitsAndEnds(of: partitions)
         let ends = try await ends(latest.mapValues(\.offset), of: partitions, from: starts)
         let settings = try await client.ownConfigs(ofTopics: topics.map(\.name))
         var manifest = state.withLock { $0.manifest }
@@ -83,6 +85,7 @@ final class BackupRun: Sendable {
         try folder.save(manifest)
         state.withLock {
             $0.manifest = manifest
+            $0.commits = commits
             $0.topics = Set(topics.map(\.name))
         }
     }
@@ -285,16 +288,16 @@ final class BackupRun: Sendable {
 
     // MARK: Groups
 
-    /// Copies what consumer groups have committed, and ends the backup.
-    func copyCommits() async throws {
+    /// Saves what consumer groups had committed when the run began, and ends the backup.
+    func copyCommits() throws {
         let topics = state.withLock { $0.topics }
         var manifest = state.withLock { $0.manifest }
         // Only now: a run that fails leaves those of the run before.
         manifest.commits.removeAll { topics.contains($0.topic) }
-        let (groups, mayLackSome) = try await client.groupsAndGap()
-        if mayLackSome {
+        let commits = try state.withLock { $0.commits }.get()
+        if commits.mayLackSome {
             // A group that is not listed may still exist: its old offsets are better than none.
-            let listed = Set(groups.map(\.name))
+            let listed = Set(commits.offsets.keys)
             manifest.commits += earlierCommits.filter {
                 topics.contains($0.topic) && !listed.contains($0.group)
             }
@@ -303,12 +306,11 @@ final class BackupRun: Sendable {
                     + "offsets of the backup before, if they had any. See `martlet cluster doctor`"
             )
         }
-        for group in groups where group.kind != .share {
-            let offsets = try await client.offsets(ofGroup: group.name)
+        for (group, offsets) in commits.offsets {
             for (name, committed) in offsets where topics.contains(name.topic) {
                 manifest.commits.append(
                     BackupManifest.Commit(
-                        group: group.name,
+                        group: group,
                         topic: name.topic,
                         partition: name.partition,
                         offset: committed.offset,

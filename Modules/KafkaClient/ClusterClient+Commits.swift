@@ -1,0 +1,40 @@
+/// What all consumer groups have committed.
+public struct GroupCommits: Sendable {
+    /// The offsets of each group that was listed; share groups have none.
+    public var offsets: [String: [PartitionName: GroupOffset]] = [:]
+    /// Whether groups may be missing, because their coordinator does not answer.
+    public var mayLackSome = false
+
+    /// Of no group.
+    public init() {}
+}
+
+extension ClusterClient {
+    /// Asks what groups have committed, and only then where partitions end.
+    ///
+    /// A program commits a record when it has written its results. So in this order the results of
+    /// all that is committed lie before the ends. The ends are told even if the groups fail.
+    public func commitsAndEnds(
+        of partitions: [PartitionName]
+    ) async throws(KafkaClientError) -> (
+        commits: Result<GroupCommits, KafkaClientError>, ends: [PartitionName: LogMark]
+    ) {
+        let commits = await commitsOfAllGroups()
+        return (commits, try await ends(of: partitions))
+    }
+
+    private func commitsOfAllGroups() async -> Result<GroupCommits, KafkaClientError> {
+        do throws(KafkaClientError) {
+            let listed = try await groupsAndGap()
+            var commits = GroupCommits()
+            commits.mayLackSome = listed.mayLackSome
+            for group in listed.groups {
+                commits.offsets[group.name] =
+                    group.kind == .share ? [:] : try await offsets(ofGroup: group.name)
+            }
+            return .success(commits)
+        } catch {
+            return .failure(error)
+        }
+    }
+}
