@@ -141,6 +141,18 @@ public struct BackupManifest: Codable, Equatable, Sendable {
 }
 
 extension BackupManifest {
+    /// Whether a run at `now` may come too late for records that delete keys which this backup has.
+    ///
+    /// - Parameter settings: all that count for the topic, also those of its cluster.
+    public func mayMissTombstones(of topic: String, settings: [String: String], now: Int64) -> Bool
+    {
+        guard settings["cleanup.policy"]?.contains("compact") == true,
+            let kept = settings["delete.retention.ms"].flatMap({ Int64($0) }),
+            let saved = topics.first(where: { $0.name == topic })
+        else { return false }
+        return now - max(0, time) > kept && saved.partitions.contains { !$0.files.isEmpty }
+    }
+
     /// Why its numbers cannot be right; nil if they can.
     var flaw: String? {
         var names: Set<String> = []

@@ -72,6 +72,22 @@ import Testing
         return count
     }
 
+    @Test func `a late run may miss the tombstones of a compacted topic`() throws {
+        let (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
+        func mayMiss(_ topic: String, _ policy: String, after age: Int64) -> Bool {
+            let settings = ["cleanup.policy": policy, "delete.retention.ms": "1000"]
+            return manifest.mayMissTombstones(
+                of: topic,
+                settings: settings,
+                now: manifest.time + age
+            )
+        }
+        #expect(mayMiss("orders", "compact", after: 1001))
+        #expect(!mayMiss("orders", "compact", after: 1000))
+        #expect(!mayMiss("orders", "delete", after: 1001))
+        #expect(!mayMiss("new", "compact", after: 1001))
+    }
+
     @Test func `what was written survives a loss of power, and is read as it was`() throws {
         let files = MemoryFiles()
         let (folder, manifest) = try Self.make(files, batches: 50, fileBytesMax: 500)

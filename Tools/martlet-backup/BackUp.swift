@@ -55,6 +55,7 @@ struct BackUp: ToolCommand {
                 let run = try BackupRun(client, folder)
                 try await run.prepare(topics)
                 await run.tellOfNotCopied()
+                await run.tellOfMissedTombstones()
                 try await run.copyRecords()
                 try run.copyCommits()
                 run.showResult()

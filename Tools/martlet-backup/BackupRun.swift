@@ -28,8 +28,8 @@ final class BackupRun: Sendable {
     private let client: ClusterClient
     private let folder: BackupFolder
     private let state: Mutex<State>
-    /// What groups had committed at the backup before this one.
-    private let earlierCommits: [BackupManifest.Commit]
+    /// What the run before this one has left.
+    private let before: BackupManifest
 
     /// Reads what an earlier run has left.
     init(_ client: ClusterClient, _ folder: BackupFolder) throws(BackupError) {
@@ -38,8 +38,8 @@ final class BackupRun: Sendable {
         let now = Terminal.wallClockMilliseconds
         var manifest =
             folder.exists ? try folder.manifest() : BackupManifest(cluster: "", time: now)
+        before = manifest
         manifest.time = now
-        earlierCommits = manifest.commits
         state = Mutex(State(manifest: manifest))
     }
 
@@ -298,7 +298,7 @@ final class BackupRun: Sendable {
         if commits.mayLackSome {
             // A group that is not listed may still exist: its old offsets are better than none.
             let listed = Set(commits.offsets.keys)
-            manifest.commits += earlierCommits.filter {
+            manifest.commits += before.commits.filter {
                 topics.contains($0.topic) && !listed.contains($0.group)
             }
             Terminal.say(
@@ -337,6 +337,26 @@ final class BackupRun: Sendable {
         }
         for line in await client.notCopied(of: partitions) {
             Terminal.say("martlet backup: \(line)")
+        }
+    }
+
+    /// Warns of compacted topics that may have forgotten deletions since the run before.
+    func tellOfMissedTombstones() async {
+        let (manifest, topics) = state.withLock { ($0.manifest, $0.topics) }
+        for topic in manifest.topics where topics.contains(topic.name) {
+            guard topic.partitions.contains(where: { !$0.files.isEmpty && !$0.isComplete }),
+                let configs = try? await client.configs(ofTopic: topic.name)
+            else { continue }
+            let settings = Dictionary(configs.map { ($0.name, $0.value ?? "") }) { $1 }
+            guard before.mayMissTombstones(of: topic.name, settings: settings, now: manifest.time)
+            else { continue }
+            Terminal.say(
+                """
+                martlet backup: warning: the last backup is older than delete.retention.ms of \
+                '\(topic.name)', so a restore may bring back keys that were deleted since. Begin \
+                a new folder, and back up more often or raise that setting
+                """
+            )
         }
     }
 
