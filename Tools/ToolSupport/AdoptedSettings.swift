@@ -13,6 +13,15 @@ extension ClusterClient {
         "martlet.delay.enable",
     ]
 
+    /// The settings that a copy lacks while it is written, and that its producers would miss.
+    public static func settingsToSetLater(among settings: [String: String]) -> [String] {
+        settings.compactMap { name, value -> String? in
+            if name == "martlet.delay.enable" { return value.lowercased() == "true" ? name : nil }
+            let isDefault = value == "CreateTime" || Int64(value) == Int64.max
+            return name.hasPrefix("message.timestamp.") && !isDefault ? "\(name)=\(value)" : nil
+        }.sorted()
+    }
+
     /// Gives a copy of a topic what is configured for the original.
     ///
     /// What this cluster does not take is left out; `tell` learns which setting, and why. Settings

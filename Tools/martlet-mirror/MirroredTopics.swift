@@ -153,10 +153,10 @@ struct MirroredTopics {
             try await target.adopt(changed, for: topic) {
                 Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
             }
-            if changed["martlet.delay.enable"]?.lowercased() == "true" {
+            for setting in ClusterClient.settingsToSetLater(among: changed) {
                 Terminal.say(
                     """
-                    martlet mirror: martlet.delay.enable is not copied for '\(topic.name)': set it \
+                    martlet mirror: \(setting) is not copied for '\(topic.name)': set it \
                     here when the mirror has ended, and before producers come
                     """
                 )

@@ -1,0 +1,13 @@
+import KafkaClient
+import Testing
+import ToolSupport
+
+@Suite struct AdoptedSettingsTests {
+    @Test func `the settings that a mirror leaves out are named`() {
+        let named = ClusterClient.settingsToSetLater(among: [
+            "martlet.delay.enable": "true", "message.timestamp.type": "LogAppendTime",
+            "message.timestamp.after.max.ms": "\(Int64.max)", "retention.ms": "5",
+        ])
+        #expect(named == ["martlet.delay.enable", "message.timestamp.type=LogAppendTime"])
+    }
+}
