@@ -231,6 +231,7 @@ struct MemoryInode {
 
     private func grow(_ bytes: inout [UInt8], to size: Int) {
         guard size > bytes.count else { return }
-        bytes.append(contentsOf: repeatElement(0, count: size - bytes.count))
+        // An array is copied at once; `repeatElement` would be appended byte by byte.
+        bytes += [UInt8](repeating: 0, count: size - bytes.count)
     }
 }

@@ -1,11 +1,12 @@
 /// What happens later, in the order of its time; things of one time in the order of their coming.
 ///
-/// - Shape: a binary heap.
+/// - Shape: a binary heap. The events are large, so they lie beside it and are not moved.
 struct Timeline<Event> {
     private struct Item {
         var time: UInt64
         var sequence: UInt64
-        var event: Event
+        /// Its place in `events`.
+        var slot: Int
 
         func isBefore(_ other: Item) -> Bool {
             (time, sequence) < (other.time, other.sequence)
@@ -13,6 +14,8 @@ struct Timeline<Event> {
     }
 
     private var heap: [Item] = []
+    private var events: [Event?] = []
+    private var freeSlots: [Int] = []
     private var sequence: UInt64 = 0
 
     /// When the earliest event happens; nil if there is none.
@@ -20,7 +23,9 @@ struct Timeline<Event> {
 
     /// Puts an event on the timeline; `time` in microseconds since the run's start.
     mutating func add(_ event: Event, at time: UInt64) {
-        heap.append(Item(time: time, sequence: sequence, event: event))
+        let slot = freeSlots.popLast() ?? events.count
+        if slot == events.count { events.append(event) } else { events[slot] = event }
+        heap.append(Item(time: time, sequence: sequence, slot: slot))
         sequence += 1
         var child = heap.count - 1
         while child > 0 {
@@ -39,13 +44,14 @@ struct Timeline<Event> {
         var parent = 0
         while true {
             var first = parent
-            for child in [2 * parent + 1, 2 * parent + 2] where child < heap.count {
+            for child in (2 * parent + 1)..<(2 * parent + 3) where child < heap.count {
                 if heap[child].isBefore(heap[first]) { first = child }
             }
             guard first != parent else { break }
             heap.swapAt(parent, first)
             parent = first
         }
-        return (item.time, item.event)
+        freeSlots.append(item.slot)
+        return events[item.slot].take().map { (item.time, $0) }
     }
 }
