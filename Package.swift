@@ -17,7 +17,8 @@ let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(confi
 let coldModules: Set = [
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
-    "ControllerAssembly",
+    "ControllerAssembly", "BrokerAssembly", "Controller", "InterBrokerProtocol", "ClusterHarness",
+    "Captures",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -105,7 +106,7 @@ func shared(
         dependencies: dependencies,
         path: "Tests/\(name)",
         exclude: exclude,
-        swiftSettings: settings
+        swiftSettings: coldModules.contains(name) ? unoptimised : settings
     )
 }
 
