@@ -13,7 +13,9 @@ struct FailedRead {
         case batch(Offset)
     }
 
-    /// Ticks between two tries, and between two attempts to hand over: 3 s. Most repairs take less.
+    /// Ticks between two tries, and between two attempts to hand over: 3 s.
+    ///
+    /// Most repairs take less.
     static let pauseTicks: UInt64 = 30
 
     let place: Place

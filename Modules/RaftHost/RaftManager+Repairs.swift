@@ -43,7 +43,9 @@ enum RepairMessage {
         message.type == .append ? message.rejectHint != 0 : message.rejectHint == 0
     }
 
-    /// Asks for the state after an entry. To an older release it is a question for no entries.
+    /// Asks for the state after an entry.
+    ///
+    /// To an older release it is a question for no entries.
     static func question(stateAfter index: LogIndex, from: Replica, to node: NodeID) -> Message {
         var message = Message(type: .appendResponse, to: node, from: from.nodeID, term: from.term)
         message.index = index

@@ -156,7 +156,10 @@ extension LogDirectory {
             guard let snapshot = try self.loadSnapshot(group) else { return nil }
             return StatePoint(point: mark.point, state: snapshot.data.copyBytes())
         }
-        read(group, on: writer.background, until: { _ in true }, body) { completion(try? $0.get()) }
+        let done: @Sendable (Result<StatePoint?, RaftLogError>) -> Void = {
+            completion(try? $0.get())
+        }
+        read(group, on: writer.background, until: { _ in true }, body, completion: done)
     }
 
     /// Writes the state with which a log begins again, and makes it durable.
@@ -183,10 +186,11 @@ extension LogDirectory {
             try reading { () throws(DiskError) in try files.write(bytes, at: start.index) }
             try self.keep(bytes, at: start.index, files)
         }
-        read(group, on: writer.background, until: { _ in true }, body) { result in
+        let done = { @Sendable (result: Result<Void, RaftLogError>) in
             if case .failure(let error) = result { writer.failIfBroken(error) }
             completion(result)
         }
+        read(group, on: writer.background, until: { _ in true }, body, completion: done)
     }
 
     /// Forgets the entries whose records all lie before an offset, as far as a state point allows.

@@ -14,7 +14,9 @@ import Testing
         _ = cluster.run(ticks: 5) { false }
     }
 
-    /// The first two hosts run with "old". The third is stopped, and has three times "new", too.
+    /// The first two hosts run with "old".
+    ///
+    /// The third is stopped, and has three times "new", too.
     private func restored() throws -> HostCluster {
         let cluster = HostCluster()
         cluster.keepsRecords = true

@@ -157,7 +157,9 @@ extension DelayLeader {
         move(after: 0, before: fullSince == nil ? end : firstEnd)
     }
 
-    /// How many bytes may still be moved. For one step there is the reserve.
+    /// How many bytes may still be moved.
+    ///
+    /// For one step there is the reserve.
     private var roomForMove: Int { max(partition.replica?.diskBytesFree ?? 0, Self.moveBytesMax) }
 
     private func move(after id: UInt64, before end: LogIndex) {
