@@ -32,6 +32,14 @@ extension Replica {
         return message.entries.first { hasAppliedOther(than: $0.term, at: $0.index) }?.index
     }
 
+    /// Whether a leader is a member, or has taken the place of one.
+    ///
+    /// Copies that were given up for lost may come back and elect one of themselves. They
+    /// contradict the replica that has gone on alone, but it is the one that counts.
+    func canBeOutvoted(by leader: NodeID) -> Bool {
+        members.contains { $0.owner == leader.owner && $0 <= leader }
+    }
+
     private func hasAppliedOther(than term: Term, at index: LogIndex) -> Bool {
         let start = log.firstIndex - 1
         guard index <= applied, let own = try? log.term(at: max(index, start)) else { return false }

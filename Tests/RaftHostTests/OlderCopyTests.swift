@@ -46,6 +46,22 @@ import Testing
         #expect(cluster.hosts.prefix(2).allSatisfy { cluster.replica($0)?.isSuspect == false })
     }
 
+    @Test func `copies that were given up do not silence the one that went on alone`() throws {
+        let cluster = try restored()
+        try write("other", count: 9, cluster)
+        let last = cluster.hosts[2]
+        cluster.losesPacket = { from, to, _ in from == last.owner || to == last.owner }
+        try cluster.start(last)
+        try #require(last.manager).continueAlone(1001, after: 500)
+        let replica = try #require(cluster.replica(last))
+        #expect(cluster.run { replica.leadership.isConfirmed })
+        cluster.losesPacket = { _, _, _ in false }
+        #expect(!cluster.run(ticks: 30) { replica.isSuspect })
+        for host in cluster.hosts.prefix(2) { cluster.kill(host) }
+        #expect(cluster.run { replica.leadership.isConfirmed })
+        #expect(last.machines[1001]?.texts == ["old", "new", "new", "new"])
+    }
+
     @Test func `a newer copy that is there is elected, in a term that nobody has used`() throws {
         let cluster = try restored()
         let newer = cluster.hosts[2]
