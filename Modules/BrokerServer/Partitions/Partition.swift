@@ -259,7 +259,14 @@ extension Partition: StateMachine {
         history.append(row)
         highWatermark = row.nextOffset
         if let batch = ProducerBatch(payload) {
+            let oldest = producers.transactions.open.first
             commit(batch, row) { payload.copyBytes() }
+            // The bytes between transactions from before this process were never counted.
+            if let oldest, let next = producers.transactions.open.first, next.bytesBefore == 0,
+                next.firstOffset > oldest.firstOffset, !waitingFetches.isEmpty
+            {
+                mustWakeFetches = true
+            }
             answerDuplicates(of: batch, baseOffset: row.baseOffset.rawValue)
         }
         delays?.takeBatch(row, checksum: payload.batchChecksum)

@@ -143,6 +143,32 @@ import Testing
         try await again.stop()
     }
 
+    @Test func `the end of the older of two transactions wakes readers after a restart`()
+        async throws
+    {
+        let (broker, client) = try await start()
+        #expect(try await produce(client, transactionalBatch("older", 0)) == 0)
+        #expect(try await produce(client, transactionalBatch("newer", 0, producer: 8)) == 0)
+        // With this one it is on disk that the two are committed.
+        #expect(try await produce(client, testBatch(["behind"]), id: nil) == 0)
+        await client.close()
+        try await broker.stop()
+        let (again, other) = try await start(after: broker)
+        while try await fetch(other).errorCode != 0 { await Task.yield() }
+        let waiting = other.send(TestClient.frame(.fetch, 12, fetchRequest(0, wait: 60_000)))
+        while try await again.reference.run({ $0.shard.purgatory.count }) == 0 {
+            await Task.yield()
+        }
+        #expect(await end(again, DrawnLog.marker()) == .none)
+        // Fetches are woken at the end of the turn.
+        try await again.reference.run { _ in }
+        #expect(try await again.reference.run { $0.shard.purgatory.count } == 0)
+        let answer = try TestClient.decode(try await waiting.get(), .fetch, 12, FetchResponse.self)
+        #expect(testValues(answer.responses[0].partitions[0].records) == ["older"])
+        await other.close()
+        try await again.stop()
+    }
+
     @Test func `records of an open transaction can be deleted on demand`() async throws {
         let (broker, client) = try await start()
         #expect(try await produce(client, transactionalBatch("a", 0)) == 0)
