@@ -5,7 +5,7 @@ extension ClassicGroup {
     /// Begins to gather members for the next generation.
     mutating func prepareRebalance(_ now: CoordinatorTime) {
         if state == .completingRebalance {
-            resetAssignments(.rebalanceInProgress)
+            resetAssignments(.rebalanceInProgress, now)
         }
         if state == .empty {
             let delay = settings.initialRebalanceDelay
@@ -96,10 +96,13 @@ extension ClassicGroup {
     }
 
     /// Clears all assignments, and answers the members that wait for theirs with an error.
-    mutating func resetAssignments(_ error: KafkaError) {
+    mutating func resetAssignments(_ error: KafkaError, _ now: CoordinatorTime) {
         for member in members.indices {
             members[member].assignment = []
+            guard members[member].sync != nil else { continue }
             answerSync(member, SyncAnswer(error: error))
+            // It has sent no heartbeats while it waited.
+            renew(member, now)
         }
     }
 
@@ -168,7 +171,7 @@ extension ClassicGroup {
             answerSync(member, SyncAnswer(error: .rebalanceInProgress))
             members[member].sync = ticket
             members[member].hasSynced = true
-            if leader == request.memberID { storeAssignments(request) }
+            if leader == request.memberID { storeAssignments(request, now) }
         case .stable:
             members[member].hasSynced = true
             actions.append(.answerSync(ticket, syncAnswer(for: member)))
@@ -194,7 +197,7 @@ extension ClassicGroup {
     }
 
     /// Stores the assignments of the group's leader; members get them only when they are committed.
-    private mutating func storeAssignments(_ request: SyncRequest) {
+    private mutating func storeAssignments(_ request: SyncRequest, _ now: CoordinatorTime) {
         let isStoring = storing.contains { $0.purpose == .assignment(generation: generation) }
         guard !isStoring else { return }
         let assignments = Dictionary(
@@ -205,7 +208,7 @@ extension ClassicGroup {
             members[member].assignment = assignments[members[member].id] ?? []
         }
         guard members.reduce(0, { $0 + $1.byteCount }) <= settings.groupBytesMax else {
-            return resetAssignments(.unknownServerError)
+            return resetAssignments(.unknownServerError, now)
         }
         store(.assignment(generation: generation), image: image)
     }
@@ -233,7 +236,7 @@ extension ClassicGroup {
             // A rebalance that began meanwhile has already answered everybody.
             guard state == .completingRebalance, generation == written else { break }
             if let error {
-                resetAssignments(error)
+                resetAssignments(error, now)
                 prepareRebalance(now)
             } else {
                 transition(to: .stable, now)

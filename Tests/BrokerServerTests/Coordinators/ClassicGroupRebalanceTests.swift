@@ -63,6 +63,19 @@ struct ClassicGroupRebalanceTests {
         #expect(driver.group.state == .stable)
     }
 
+    @Test func `who has waited for its share in vain has a whole session to join again`() {
+        var driver = ClassicGroupDriver()
+        driver.storesAtOnce = false
+        let first = driver.joinNew()
+        driver.sync(first.id, [first.id: "all"])
+        driver.wait(.seconds(9))
+        driver.answerStore(.coordinatorNotAvailable)
+        driver.wait(.seconds(9))
+        #expect(driver.group.members.count == 1)
+        driver.wait(.seconds(2))
+        #expect(driver.group.members.isEmpty)
+    }
+
     @Test func `a failed write sends everybody back to joining`() {
         var driver = ClassicGroupDriver()
         driver.storesAtOnce = false
