@@ -220,6 +220,7 @@ public final class Broker {
         shard.tick(ticks, isLed: controllers?.standing == .led)
         markers.tick(at: now)
         verifications.tick()
+        shareOffsets.tick()
         clients.tick(ticks, at: now)
         longRequests.tick()
         recorder?.tick(at: now)

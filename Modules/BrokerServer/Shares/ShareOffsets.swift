@@ -72,6 +72,9 @@ final class ShareOffsets {
         }
     }
 
+    /// Ends the waits for former leaders; called ten times a second.
+    func tick() { calls.followLeaders { broker.leaders.leader(of: $0)?.node.broker } }
+
     private func later(_ pause: TimeAmount, _ work: @escaping () -> Void) {
         let bound = NIOLoopBound((broker, work), eventLoop: broker.eventLoop)
         broker.eventLoop.scheduleTask(in: pause) { bound.value.1() }
@@ -96,7 +99,7 @@ final class ShareOffsets {
         guard leader != broker.options.brokerID else {
             return broker.answer(question, then: answered)
         }
-        calls.ask(question, of: leader, completion: answered)
+        calls.ask(question, of: leader, leading: question.group, completion: answered)
     }
 }
 

@@ -135,6 +135,22 @@ import Testing
         stage.manual.close()
     }
 
+    @Test func `questions about share groups follow the leader in the same way`() throws {
+        let stage = try Stage(farOn: [2, 3])
+        let broker = stage.manual.broker
+        let group = try #require(broker.metadata.partition("far", 0)).group
+        let question = ShareOffsetQuestion(group: group, shareGroup: "g", action: .describe)
+        broker.shareOffsets.ask([question]) { _ in }
+        stage.manual.settle()
+        try stage.lead(by: 3, term: 4)
+        for _ in 0..<10 {
+            stage.manual.loop.advanceTime(by: .milliseconds(100))
+            stage.manual.settle()
+        }
+        #expect(stage.others.calls.map(\.target.id) == [2, 3])
+        stage.manual.close()
+    }
+
     @Test func `questions with long texts do not make a call too large for all`() {
         let loop = EmbeddedEventLoop()
         var counts: [Int] = []
