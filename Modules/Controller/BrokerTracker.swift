@@ -13,6 +13,8 @@ struct BrokerTracker {
         /// The replicas of the last list whose data are damaged.
         var suspects: [ReplicaReference] = []
         var expected: (version: MetadataVersion, digest: String)?
+        /// Whether a digest since the last list was the expected one.
+        var wasAsExpected = false
         /// The highest feature level that the broker knows; nil until it has reported one.
         var featureLevel: Int?
         /// How far the logs of the broker's data directories had come, and the session that
@@ -43,6 +45,10 @@ struct BrokerTracker {
     ///
     /// A broker's silence is counted from then on.
     private let start: Duration
+    /// The brokers from before this leader that have not told it yet what they run.
+    var untold: Set<BrokerID> = []
+    /// Until when they are waited for: one that lives sends a heartbeat every second.
+    var untoldDeadline: Duration { start + .seconds(2) }
 
     /// Counts the silence of all brokers from now on.
     init(silence: Duration, now: Duration) {
@@ -160,9 +166,14 @@ struct BrokerTracker {
                 HostedReplica(group: $0.group, node: $0.node)
             }
             entry.expected = (metadata.version, HostedDigest.text(of: started))
-            entries[broker] = entry
         }
-        return entry.expected?.digest != digest
+        let isExpected = entry.expected?.digest == digest
+        if isExpected {
+            entry.wasAsExpected = true
+            untold.remove(broker)
+        }
+        entries[broker] = entry
+        return !isExpected
     }
 
     /// Takes the list of all replicas that a broker runs, and of those whose data are damaged.
@@ -181,7 +192,18 @@ struct BrokerTracker {
         entry.hostedBefore = entry.hosted
         entry.hosted = own(hosted)
         entry.suspects = own(suspects)
+        entry.wasAsExpected = false
         entries[broker] = entry
+        untold.remove(broker)
+    }
+
+    /// Whether a broker runs a group whose number the metadata have yet to give out.
+    func runsForgottenGroup(_ broker: BrokerID, in metadata: ClusterMetadata) -> Bool {
+        guard let entry = entries[broker], !entry.wasAsExpected, let hosted = entry.hosted else {
+            return false
+        }
+        return hosted.reversed().prefix { $0.group >= metadata.nextGroupID }
+            .contains { !entry.suspects.contains($0) }
     }
 
     /// Notes that brokers run these replicas from now on.

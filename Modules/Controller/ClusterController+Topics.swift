@@ -9,9 +9,9 @@ extension ClusterController {
     func createTopics(
         _ request: ControllerCreateTopicsRequest
     ) async throws(Refusal) -> ControllerCreateTopicsResponse {
-        _ = try requireLeaderState()
         let wait = min(.milliseconds(Int(max(0, request.timeoutMs))), configuration.topicWaitMax)
         let deadline = clock.now + wait
+        try await waitForHostedGroups()
         await beginPlacing()
         var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [CreatedTopic] = []
@@ -113,17 +113,24 @@ extension ClusterController {
         }
     }
 
+    /// Lets a new leader hear which groups the brokers run, before it gives out their numbers.
+    ///
+    /// - Throws: if this controller does not lead.
+    private func waitForHostedGroups() async throws(Refusal) {
+        let deadline = try requireLeaderState().tracker.untoldDeadline
+        _ = await wait(until: deadline) { metadata, leaderState in
+            leaderState.tracker.untold.allSatisfy { metadata.broker($0)?.isOnline != true }
+        }
+        _ = try requireLeaderState()
+    }
+
     /// Throws if a broker runs a group whose number the metadata have yet to give out.
     ///
     /// A new partition with that number would take the other's replicas for its own.
     private func requireUnusedGroupIDs() throws(RequestFailure) {
         let metadata = store.metadata
-        for broker in metadata.onlineBrokers {
-            // What is in two lists is ordered to stop, and leaves them when the broker obeys.
-            guard let report = leaderState?.tracker.report(of: broker.id),
-                let last = report.hosted.last, last.group >= metadata.nextGroupID,
-                report.before?.last == last, report.suspects.last != last
-            else { continue }
+        for broker in metadata.onlineBrokers
+        where leaderState?.tracker.runsForgottenGroup(broker.id, in: metadata) == true {
             throw RequestFailure(
                 .invalidRequest,
                 """
@@ -241,7 +248,7 @@ extension ClusterController {
     func createPartitions(
         _ request: ControllerCreatePartitionsRequest
     ) async throws(Refusal) -> ControllerCreatePartitionsResponse {
-        _ = try requireLeaderState()
+        try await waitForHostedGroups()
         await beginPlacing()
         var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [NamedResult] = []

@@ -206,6 +206,7 @@ public actor ClusterController {
             silence: configuration.brokerSilence,
             now: clock.now
         )
+        leaderState?.tracker.untold = Set(store.metadata.brokers.map(\.id))
         metrics.isLeader.set(1)
         for topic in store.metadata.topics where !topic.name.isInternal {
             LogLines.configsWithoutEffect(topic, logger)

@@ -43,6 +43,23 @@ import Testing
         #expect(try await world.createTopic("orders").errorCode == 0)
     }
 
+    @Test func `a new leader hears what the brokers run before it makes a partition`() async throws
+    {
+        let before = await World()
+        try await before.registerAll()
+        let world = await before.successor()
+        world.brokers.change(2) { $0.groups[4711] = NodeID(owner: 2, incarnation: 1) }
+        let topic = NewTopic(name: "orders", partitions: 1, replicationFactor: 1)
+        let request = ControllerCreateTopicsRequest(topics: [topic], timeoutMs: 0)
+        let controller = world.controller
+        let answer = try await world.whileTicking { try await controller.createTopics(request) }
+        #expect(answer.topics.map(\.errorCode) == [KafkaError.invalidRequest.rawValue])
+        // No list follows when the group goes by itself.
+        world.brokers.change(2) { $0.groups[4711] = nil }
+        await world.beat()
+        #expect(try await world.createTopic("orders").errorCode == 0)
+    }
+
     @Test func `a list that names a replica twice, or another broker's, does no harm`()
         async throws
     {
@@ -195,7 +212,10 @@ import Testing
             case 4:
                 let id = Int32.random(in: 1...4, using: &random)
                 world.brokers.change(id) { $0.lostAnswers = 3 }
-            case 5: world = await world.successor()
+            case 5:
+                world = await world.successor()
+                // Until then new topics would wait for the brokers' heartbeats.
+                world.clock.advance(.seconds(2))
             case 6, 7:
                 guard number > 0 else { continue }
                 let name = "t\(Int.random(in: 1...number, using: &random))"
