@@ -269,7 +269,7 @@ import Testing
     /// Makes the first record unreadable on some hosts, and lets no repair help.
     private func spoilForGood(_ hosts: [HostCluster.Host], _ cluster: HostCluster) throws {
         for host in hosts { try damage(host, ".log", count: 10) }
-        cluster.loses = { $0.context == 0x5245_5041_4952 && $0.rejectHint > 0 }
+        cluster.loses = { $0.context == 0x5245_5041_4952 && $0.rejectHint >= $0.index }
     }
 
     /// Asks whoever leads for the first record at every tick; whether it has come.

@@ -25,7 +25,8 @@ import Testing
         for host in cluster.hosts { cluster.kill(host) }
         let backups = cluster.hosts.prefix(2).map { $0.files.copy() }
         for host in cluster.hosts { try cluster.start(host) }
-        try write("new", count: 3, cluster)
+        // One by one: a commit index reaches the disk only with the next write.
+        for _ in 0..<3 { try write("new", cluster) }
         for host in cluster.hosts { cluster.kill(host) }
         for (host, backup) in zip(cluster.hosts, backups) {
             host.files = backup
