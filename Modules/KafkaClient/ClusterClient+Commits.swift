@@ -20,7 +20,8 @@ extension ClusterClient {
         commits: Result<GroupCommits, KafkaClientError>, ends: [PartitionName: LogMark]
     ) {
         let commits = await commitsOfAllGroups()
-        return (commits, try await ends(of: partitions))
+        let latest = try await ends(of: partitions)
+        return (commits, latest)
     }
 
     private func commitsOfAllGroups() async -> Result<GroupCommits, KafkaClientError> {
