@@ -81,6 +81,11 @@ final class BrokerConnection: ChannelInboundHandler {
         return best >= max(own.lowerBound, theirs.lowerBound) ? best : nil
     }
 
+    /// The version of a fetch that names topics by their ids; nil if the broker does not speak it.
+    var versionOfFetchByID: Int16? {
+        versions[ApiKey.fetch.rawValue]?.contains(13) == true ? 13 : nil
+    }
+
     /// Sends a request; `body` writes it in the version that it is given.
     ///
     /// `expectsAnswer` is false only for a produce with acks=0, which is then complete once sent.

@@ -217,13 +217,14 @@ final class ClientCore {
         _ api: ApiKey,
         _ request: Request,
         over connection: BrokerConnection,
+        version fixed: Int16? = nil,
         timeout: TimeAmount? = nil,
         _ completion: @escaping Completion<Response>
     ) {
-        guard let version = connection.version(of: api) else {
+        guard let version = fixed ?? connection.version(of: api) else {
             return completion(.failure(.unsupported(api)))
         }
-        connection.send(api, timeout: timeout) { writer, version in
+        connection.send(api, version: fixed, timeout: timeout) { writer, version in
             request.write(to: &writer, version: version)
         } completion: { result in
             completion(Self.read(api, version, result, connection))

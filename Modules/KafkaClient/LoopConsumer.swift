@@ -1,5 +1,5 @@
 import KafkaProtocol
-import Model
+public import Model
 import NIOCore
 import RecordBatch
 
@@ -22,6 +22,10 @@ public struct ConsumerOptions: Sendable {
     /// Such a partition fails with `offsetOutOfRange` when it has lost records that were read,
     /// or was recovered: ``ClusterClient/reusedOffsets(before:ends:)`` then tells what is lost.
     public var epochs: [PartitionName: Int32] = [:]
+    /// The ids that topics must have, by name; `zero` stands for any.
+    ///
+    /// Nothing is read of a new topic with such a name: the partition fails with `unknownTopicID`.
+    public var topicIDs: [String: UniqueID] = [:]
 
     /// The defaults.
     public init() {}
@@ -58,6 +62,9 @@ final class LoopConsumer {
             self.offset = offset
         }
     }
+
+    /// What Kafka's brokers answer for the moment in which a topic is replaced.
+    private static let inconsistentTopicID: Int16 = 103
 
     private let core: ClientCore
     private let options: ConsumerOptions
@@ -150,32 +157,45 @@ final class LoopConsumer {
             } else {
                 var topic = FetchRequest.FetchTopic()
                 topic.topic = position.name.topic
+                topic.topicId = options.topicIDs[position.name.topic] ?? .zero
                 topic.partitions = [partition]
                 request.topics.append(topic)
             }
         }
         let timeout = core.options.requestTimeout + options.fetchWait
-        core.call(.fetch, request, over: connection, timeout: timeout) {
+        let names = Dictionary(request.topics.map { ($0.topicId, $0.topic) }) { $1 }
+        let version = names[.zero] == nil ? connection.versionOfFetchByID : nil
+        core.call(.fetch, request, over: connection, version: version, timeout: timeout) {
             [self] (result: Result<FetchResponse, KafkaClientError>) in
             guard !isStopped else { return }
             switch result {
-            case .success(let response): take(response, group)
+            case .success(let response):
+                take(response, group, names: version == nil ? [:] : names)
             case .failure(let error): failed(group, error)
             }
         }
     }
 
-    private func take(_ response: FetchResponse, _ group: [Position]) {
+    /// - Parameter names: the topics that were asked for by their ids.
+    private func take(_ response: FetchResponse, _ group: [Position], names: [UniqueID: String]) {
         for position in group { position.isFetching = false }
         guard response.errorCode == 0 else { return retry(group) }
         var events: [ConsumerEvent] = []
         var mustRenew = false
         var served: Set<PartitionName> = []
         for topic in response.responses {
+            let topicName = names[topic.topicId] ?? topic.topic
+            let isReplaced = core.topics[topicName]?.replaces(options.topicIDs[topicName]) == true
             for answer in topic.partitions {
-                let name = PartitionName(topic.topic, answer.partitionIndex)
+                let name = PartitionName(topicName, answer.partitionIndex)
                 guard let position = byName[name] else { continue }
-                if let error = KafkaClientError(code: answer.errorCode) {
+                if isReplaced {
+                    remove(position)
+                    events.append(.failed(name, .replaced(topicName)))
+                } else if answer.errorCode == Self.inconsistentTopicID {
+                    hold(position)
+                    mustRenew = true
+                } else if let error = KafkaClientError(code: answer.errorCode) {
                     mustRenew = take(error, position, &events) || mustRenew
                 } else {
                     let before = position.offset

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Model
 public import NIOCore
 
 /// A producer as it is seen on its event loop: nothing waits, nothing is copied for a thread.
@@ -10,6 +11,8 @@ public final class LoopProducer {
     /// Bytes of records that are accepted and not yet reported.
     public private(set) var bufferedBytes = 0
     let core: ClientCore
+    /// For the topics whose ids count, by name.
+    private(set) var idChecks: [String: TopicIDCheck] = [:]
     private let onReport: (LoopProducer, DeliveryReport) -> Void
     private var queues: [PartitionName: PartitionQueue] = [:]
     private var last: PartitionQueue?
@@ -27,6 +30,9 @@ public final class LoopProducer {
         self.core = core
         self.options = options
         self.onReport = onReport
+        for (topic, id) in options.topicIDs where id != .zero {
+            idChecks[topic] = TopicIDCheck(core: core, topic: topic, id: id)
+        }
     }
 
     /// The loop, for timers of the caller's own.

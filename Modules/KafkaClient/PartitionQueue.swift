@@ -17,6 +17,7 @@ final class PartitionQueue {
     let name: PartitionName
     private let producer: LoopProducer
     private let options: ProducerOptions
+    private let idCheck: TopicIDCheck?
 
     private var open: RecordBatchBuilder?
     private var openTags: [UInt64] = []
@@ -44,6 +45,7 @@ final class PartitionQueue {
         self.name = name
         self.producer = producer
         self.options = producer.options
+        self.idCheck = producer.idChecks[name.topic]
         self.needsIdentity = producer.options.numbersBatches
     }
 
@@ -181,6 +183,7 @@ final class PartitionQueue {
             guard let connection = producer.core.openConnection(to: address) else {
                 return connect(to: address)
             }
+            if let idCheck, idCheck.isDue(at: address) { return ask(idCheck, over: connection) }
             guard let batch = waiting.popFirst() else { return }
             send(batch, over: connection)
         }
@@ -257,6 +260,7 @@ final class PartitionQueue {
     }
 
     private func take(_ error: KafkaClientError, for batch: ProduceBatch) {
+        idCheck?.forget()
         batch.lastError = error
         batch.mayExist = Self.mayHaveWritten(error) || (batch.mayExist && error.isRetriable)
         if isAbandoned { return report(batch, offset: -1, error: error) }
@@ -374,6 +378,17 @@ final class PartitionQueue {
             guard case .failure(let error) = result else { return pump() }
             // To try that again and again would look like an attack.
             if case .login = error { return refuseWaiting(error) }
+            expire(reason: error)
+            pause { [self] in renewLeader() }
+        }
+    }
+
+    private func ask(_ idCheck: TopicIDCheck, over connection: BrokerConnection) {
+        isBusy = true
+        idCheck.ask(over: connection) { [self] error in
+            isBusy = false
+            guard let error else { return pump() }
+            if error == .replaced(name.topic) { return refuseWaiting(error) }
             expire(reason: error)
             pause { [self] in renewLeader() }
         }

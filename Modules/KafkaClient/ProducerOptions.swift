@@ -1,4 +1,5 @@
 public import Compression
+public import Model
 public import NIOCore
 
 /// When a record counts as written; the raw value stands in the request.
@@ -34,6 +35,11 @@ public struct ProducerOptions: Sendable {
     public var bufferedBytesMax = 32 << 20
     /// How long a record may take from `append` to its report; 30 s.
     public var deliveryTimeout = TimeAmount.seconds(30)
+    /// The ids that topics must have, by name; `zero` stands for any.
+    ///
+    /// Batches for a new topic with such a name fail with `unknownTopicID`. Only one that has
+    /// replaced the old one within a quarter of a second may get some.
+    public var topicIDs: [String: UniqueID] = [:]
 
     /// The defaults.
     public init() {}

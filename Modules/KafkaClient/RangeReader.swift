@@ -1,4 +1,4 @@
-import Model
+public import Model
 import NIOCore
 import RecordBatch
 import Synchronization
@@ -10,6 +10,7 @@ extension ClusterClient {
     ///   - ranges: what to read; an end must not be behind that of the partition.
     ///   - isCommittedOnly: whether to leave out what transactions have not committed. One that is
     ///     open is waited for.
+    ///   - topicIDs: as ``ConsumerOptions/topicIDs``.
     ///   - handler: takes each batch, in the order of its partition; called on the client's event
     ///     loop, which it may block. The last batch may reach beyond the end.
     /// - Throws: what the handler throws; ``KafkaClientError`` when a partition cannot be read, or
@@ -17,12 +18,14 @@ extension ClusterClient {
     public func read(
         _ ranges: [PartitionName: Range<Int64>],
         isCommittedOnly: Bool = false,
+        topicIDs: [String: UniqueID] = [:],
         _ handler: @escaping @Sendable (FetchedBatch) throws -> Void
     ) async throws {
         let open = ranges.filter { !$0.value.isEmpty }
         guard !open.isEmpty else { return }
         var options = ConsumerOptions()
         options.isCommittedOnly = isCommittedOnly
+        options.topicIDs = topicIDs
         // The consumer needs to know who leads.
         _ = try await describe(topics: Set(open.keys.map(\.topic)).sorted())
         let reading = RangeReading(open.mapValues(\.upperBound), handler)

@@ -37,6 +37,8 @@ final class FakeBroker: Sendable {
 
     final class State {
         var topics: [String: [Partition]] = [:]
+        /// The id of the topic "orders"; the others have none.
+        var ordersID = ShareGroup.topicID
         var nextProducerID: Int64 = 1000
         var requests: [ApiKey: Int] = [:]
         /// Asked before each request; the number counts from 1 per API.

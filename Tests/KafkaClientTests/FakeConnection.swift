@@ -225,7 +225,7 @@ final class FakeConnection: ChannelInboundHandler {
         let names = request.topics.map { $0.map { $0.name ?? "" } } ?? Array(state.topics.keys)
         for name in names {
             var topic = MetadataResponse.MetadataResponseTopic()
-            if name == "orders" { topic.topicId = FakeBroker.ShareGroup.topicID }
+            if name == "orders" { topic.topicId = state.ordersID }
             topic.name = name
             if let partitions = state.topics[name] {
                 for index in partitions.indices {
@@ -315,8 +315,10 @@ final class FakeConnection: ChannelInboundHandler {
 
     private func fetch(_ request: FetchRequest, _ refusal: KafkaError) -> FetchResponse {
         var response = FetchResponse()
-        for topic in request.topics {
+        for var topic in request.topics {
+            if topic.topicId == state.ordersID { topic.topic = "orders" }
             var answers = FetchResponse.FetchableTopicResponse()
+            answers.topicId = topic.topicId
             answers.topic = topic.topic
             for wanted in topic.partitions {
                 var answer = FetchResponse.FetchableTopicResponse.PartitionData()
@@ -328,6 +330,8 @@ final class FakeConnection: ChannelInboundHandler {
                 let partition = state.topics[topic.topic]?[Int(wanted.partition)]
                 if refusal != .none {
                     answer.errorCode = refusal.rawValue
+                } else if topic.topic.isEmpty {
+                    answer.errorCode = KafkaError.unknownTopicID.rawValue
                 } else if let partition, state.leaders[key] ?? 0 == id {
                     fill(&answer, partition, wanted)
                 } else {

@@ -14,6 +14,8 @@ final class BackupRun: Sendable {
         var writers: [PartitionName: BackupWriter] = [:]
         /// The topics that this run copies.
         var topics: Set<String> = []
+        /// The ids that they had when this run began.
+        var ids: [String: UniqueID] = [:]
         /// What groups had committed when this run began.
         var commits: Result<GroupCommits, KafkaClientError> = .success(GroupCommits())
         var bytes = 0
@@ -86,6 +88,7 @@ final class BackupRun: Sendable {
         state.withLock {
             $0.manifest = manifest
             $0.commits = commits
+            for topic in topics { $0.ids[topic.name] = topic.id }
             $0.topics = Set(topics.map(\.name))
         }
     }
@@ -197,6 +200,7 @@ final class BackupRun: Sendable {
     /// Copies all records that are wanted and not there yet.
     func copyRecords() async throws {
         let (manifest, topics) = state.withLock { ($0.manifest, $0.topics) }
+        let ids = state.withLock { $0.ids }
         let open = manifest.topics.filter { topics.contains($0.name) }.flatMap { topic in
             topic.partitions.filter { !$0.isComplete }.map { (topic.name, $0) }
         }
@@ -211,7 +215,9 @@ final class BackupRun: Sendable {
             }
             let wanted = try await remaining(of: ranges)
             do {
-                try await client.read(wanted, isCommittedOnly: true) { [self] in try take($0) }
+                try await client.read(wanted, isCommittedOnly: true, topicIDs: ids) { [self] in
+                    try take($0)
+                }
             } catch {
                 // The files written so far are valid, unless the disk has failed.
                 if error is KafkaClientError { try endFiles(wholeUpTo: [:]) }

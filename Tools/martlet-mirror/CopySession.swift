@@ -1,4 +1,5 @@
 import KafkaClient
+import Model
 import NIOCore
 import Synchronization
 
@@ -16,14 +17,16 @@ final class CopySession: Sendable {
     private let producer: Producer
 
     /// Prepares everything; `starts` says from where each partition goes on, and `tails` what must
-    /// be compared first.
+    /// be compared first. `ids` are those of the topics here.
     init(
         to target: ClusterClient,
         _ starts: [PartitionName: CopyStart],
-        tails: [PartitionName: CopiedTail]
+        tails: [PartitionName: CopiedTail],
+        ids: [String: UniqueID] = [:]
     ) async {
         let copying = Copying(starts, tails)
         var options = ProducerOptions()
+        options.topicIDs = ids
         // The copying holds back the source itself.
         options.bufferedBytesMax = 1 << 40
         options.deliveryTimeout = max(target.options.deadline, .seconds(60))
@@ -31,10 +34,11 @@ final class CopySession: Sendable {
         self.copying = copying
     }
 
-    /// Begins to read.
-    func start(from source: ClusterClient) async {
+    /// Begins to read; `ids` are those of the topics there.
+    func start(from source: ClusterClient, ids: [String: UniqueID] = [:]) async {
         let (copying, producer) = (copying, producer)
         var options = ConsumerOptions()
+        options.topicIDs = ids
         options.isCommittedOnly = true
         options.epochs = progress.compactMapValues(\.epoch)
         let places = progress.sorted { "\($0.key)" < "\($1.key)" }.map { ($0.key, $0.value.source) }

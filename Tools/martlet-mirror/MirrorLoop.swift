@@ -147,11 +147,12 @@ struct MirrorLoop {
     private mutating func copy(_ found: inout MirroredTopics.Found) async throws -> Bool {
         let ends = try await source.everyOffset(of: found.partitions, at: .latest)
         let session = try await prepare(found)
+        groups?.topicIDs = found.targetIDs
         do {
             // Noted before anything is written: what is behind it here was written by the mirror.
             try await note(session, found)
             await session.flush()
-            await session.start(from: source)
+            await session.start(from: source, ids: found.sourceIDs)
             let next = try await follow(session, found, ends)
             await session.stop()
             await session.flush()
@@ -170,7 +171,7 @@ struct MirrorLoop {
             await session.close()
             copiedRecords += session.recordCount
             for (name, progress) in session.progress {
-                positions[name] = CopyPosition(progress, topics: found.ids[name.topic] ?? [])
+                positions[name] = CopyPosition(progress, topics: found.ids(of: name.topic))
             }
             // It is unknown which positions were saved.
             noted = [:]
@@ -189,13 +190,17 @@ struct MirrorLoop {
             plan = try await self.plan(found)
         }
         for (name, start) in plan { Self.tell(start.remark, name) }
-        for topic in Set(plan.filter { $1.remark == .appended }.keys.map(\.topic)).sorted() {
+        let appended = plan.filter {
+            $1.remark == .appended || ($1.remark == .startedOver && $1.tail.upperBound > 0)
+        }
+        for topic in Set(appended.keys.map(\.topic)).sorted() {
             Terminal.say(
                 "martlet mirror: warning: '\(topic)' has records here already; those from there "
                     + "come behind them, with other offsets"
             )
         }
-        return await CopySession(to: target, plan, tails: try await target.tails(plan))
+        let tails = try await target.tails(plan)
+        return await CopySession(to: target, plan, tails: tails, ids: found.targetIDs)
     }
 
     private static let doubtsMax = 3
@@ -213,7 +218,7 @@ struct MirrorLoop {
             let (first, copyFirst) = (starts[name] ?? 0, copyStarts[name] ?? 0)
             plan[name] = CopyStart(
                 after: positions[name],
-                topics: found.ids[name.topic] ?? [],
+                topics: found.ids(of: name.topic),
                 source: first..<max(first, ends[name]?.offset ?? 0),
                 target: copyFirst..<max(copyFirst, copyEnds[name] ?? 0),
                 epoch: ends[name]?.epoch,
@@ -349,7 +354,7 @@ struct MirrorLoop {
     ) async throws {
         var records: [OutgoingRecord] = []
         for (name, progress) in session.progress {
-            let position = CopyPosition(progress, topics: found.ids[name.topic] ?? [])
+            let position = CopyPosition(progress, topics: found.ids(of: name.topic))
             guard noted[name] != position else { continue }
             positions[name] = position
             noted[name] = position

@@ -12,6 +12,8 @@ struct MirroredGroups {
     private var refusals: [String: String] = [:]
     /// Whether groups may have been missing in the list of the other cluster.
     private var hasGap = false
+    /// The ids of the topics here to which the records were copied.
+    var topicIDs: [String: UniqueID] = [:]
 
     /// What was not copied the last time, in words.
     var lacking: [String] {
@@ -49,12 +51,24 @@ struct MirroredGroups {
                 known[group.name, default: [:]][name] = reached
                 wanted[name] = nil
             }
+            wanted = try await withoutReplacedTopics(wanted)
             guard let error = try await commit(wanted, to: group.name) else { continue }
             reasons[group.name] = "\(error)"
             guard refusals[group.name] != "\(error)" else { continue }
             Terminal.say("martlet mirror: group '\(group.name)' takes no offsets here: \(error)")
         }
         refusals = reasons
+    }
+
+    /// Leaves out topics that are new here: with an offset of the old one a group skips records.
+    private func withoutReplacedTopics(
+        _ offsets: [PartitionName: GroupOffset]
+    ) async throws(KafkaClientError) -> [PartitionName: GroupOffset] {
+        let names = Set(offsets.keys.map(\.topic)).filter { topicIDs[$0] ?? .zero != .zero }
+        guard !names.isEmpty else { return offsets }
+        let topics = try await target.describe(topics: names.sorted()).topics
+        let new = Set(topics.filter { $0.id != .zero && $0.id != topicIDs[$0.name] }.map(\.name))
+        return offsets.filter { !new.contains($0.key.topic) }
     }
 
     /// The groups there; waits until all coordinators answer, for two seconds at most.

@@ -8,8 +8,16 @@ struct MirroredTopics {
     struct Found: Equatable {
         /// All partitions, in order.
         var partitions: [PartitionName] = []
-        /// The ids that each topic has in both clusters; empty where a broker does not tell.
-        var ids: [String: [String]] = [:]
+        /// The id that each topic has there; `zero` where a broker does not tell.
+        var sourceIDs: [String: UniqueID] = [:]
+        /// The same here.
+        var targetIDs: [String: UniqueID] = [:]
+
+        /// Both ids of a topic, as they are noted.
+        func ids(of topic: String) -> [String] {
+            let both: [UniqueID] = [sourceIDs[topic] ?? .zero, targetIDs[topic] ?? .zero]
+            return both.map { $0 == .zero ? "" : "\($0)" }
+        }
     }
 
     private let source: ClusterClient
@@ -65,9 +73,8 @@ struct MirroredTopics {
         var found = Found()
         for topic in there where postponed[topic.name] == nil {
             found.partitions += topic.partitions.map { PartitionName(topic.name, $0.id) }
-            found.ids[topic.name] = [topic.id, ids[topic.name] ?? .zero].map {
-                $0 == .zero ? "" : "\($0)"
-            }
+            found.sourceIDs[topic.name] = topic.id
+            found.targetIDs[topic.name] = ids[topic.name] ?? .zero
         }
         return found
     }
