@@ -11,6 +11,8 @@ public struct CopyPosition: Codable, Equatable, Sendable {
     public var topics: [String]
     /// As ``CopyProgress/epoch``; release 0.10.0 does not note it.
     public var epoch: Int32?
+    /// As ``CopyProgress/time``; releases up to 0.10.4 do not note it.
+    public var time: Int64?
 
     /// How far the source was read.
     public var mark: LogMark { LogMark(offset: source, epoch: epoch) }
@@ -21,6 +23,7 @@ public struct CopyPosition: Codable, Equatable, Sendable {
         target = progress.target
         map = progress.map
         epoch = progress.epoch
+        time = progress.time
         self.topics = topics
     }
 }
@@ -51,6 +54,8 @@ public struct CopyStart: Equatable, Sendable {
     public let remark: Remark?
     /// The leader epoch of the source at its end; nil if not known.
     public let epoch: Int32?
+    /// What was noted as ``CopyProgress/time``.
+    public let time: Int64?
 
     /// Decides where to begin.
     ///
@@ -70,6 +75,7 @@ public struct CopyStart: Equatable, Sendable {
         reused: Int64? = nil
     ) {
         self.epoch = epoch
+        time = saved?.time
         let end = target.upperBound..<target.upperBound
         guard let saved else {
             (self.source, tail, map) = (source.lowerBound, end, OffsetMap())

@@ -1,4 +1,6 @@
 import DequeModule
+import Model
+import RecordBatch
 
 /// How far a partition is copied: what was sent, what was written, and which offset became which.
 public struct CopyProgress: Sendable {
@@ -17,6 +19,14 @@ public struct CopyProgress: Sendable {
     public private(set) var map: OffsetMap
     /// A leader epoch in which the source had all records before ``source``; nil if not known.
     public var epoch: Int32?
+    /// The time up to which the source was read, in milliseconds since 1970; nil if not known.
+    ///
+    /// It is that of the newest record, but never before the first one was copied.
+    public var time: Int64?
+    /// How many milliseconds the copying was behind, at most, where it found records missing.
+    ///
+    /// If that is more than `delete.retention.ms`, they may have deleted keys that the copy has.
+    public private(set) var lagAtGap: Int64 = 0
     private var sent: Deque<Sent> = []
     /// The offsets that are to be translated exactly and are not reached yet, the next one last.
     private var wanted: [Int64]
@@ -38,6 +48,17 @@ public struct CopyProgress: Sendable {
     /// What is not copied yet translates to the copy's end.
     public func translate(_ offset: Int64) -> Int64 {
         exact[offset] ?? map.translate(offset) ?? target
+    }
+
+    /// Notes the next batch of the source, before it is sent or skipped.
+    public mutating func read(_ batch: FetchedBatch, now: Int64) {
+        let hasCopied = !sent.isEmpty || !map.stretches.isEmpty
+        let before = hasCopied ? max(0, time ?? now) : now
+        let (header, next) = (batch.header, sent.last?.next ?? source)
+        if header.baseOffset.rawValue > next || header.recordCount != header.offsetCount {
+            lagAtGap = max(lagAtGap, now - before)
+        }
+        time = max(before, min(header.maxTimestamp, now))
     }
 
     /// Notes that the source's next record was found in the copy already.

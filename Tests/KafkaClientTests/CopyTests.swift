@@ -275,6 +275,24 @@ import Testing
         #expect([19, 20, 41].map { map.translate($0) } == [19, 45, 66])
     }
 
+    @Test func `a gap behind copied records tells how long the pause was`() throws {
+        var progress = CopyProgress(source: 0, target: 0)
+        func copy(at offset: Int64, now: Int64) throws {
+            let batch = try FetchedBatch(Self.batch(["a"], at: offset), of: Self.place, from: 0)
+            progress.read(batch, now: now)
+            progress.send(try #require(try BatchCopy(batch)), next: batch.next)
+        }
+        try copy(at: 5, now: 50_000)
+        try copy(at: 9, now: 50_010)
+        #expect(progress.lagAtGap == 10, "what was compacted before the first copy does no harm")
+        try copy(at: 10, now: 90_000)
+        #expect(progress.lagAtGap == 10, "nor does a pause without a gap")
+        try copy(at: 12, now: 90_000)
+        #expect(progress.lagAtGap == 40_000)
+        let noted = try JSONText.roundTrip(CopyPosition(progress, topics: []))
+        #expect(CopyStart(after: noted, topics: [], source: 0..<13, target: 0..<0).time == 50_000)
+    }
+
     // MARK: Through a broker
 
     @Test func `whole batches go from one topic to another one`() async throws {

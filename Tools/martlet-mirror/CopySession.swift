@@ -2,6 +2,7 @@ import KafkaClient
 import Model
 import NIOCore
 import Synchronization
+import ToolSupport
 
 /// Copies partitions from one cluster to another one, until it is ended or something fails.
 ///
@@ -124,6 +125,7 @@ private final class Copying: Sendable {
                 end: end
             )
             state.partitions[name]?.progress.epoch = start.epoch
+            state.partitions[name]?.progress.time = start.time
         }
         self.state = Mutex(state)
     }
@@ -185,6 +187,7 @@ private final class Copying: Sendable {
             defer { state.partitions[batch.partition] = partition }
             partition.sourceEnd = batch.highWatermark
             partition.progress.epoch = partition.progress.epoch.map { max($0, batch.epoch) }
+            partition.progress.read(batch, now: Terminal.wallClockMilliseconds)
             let from = try Self.passOver(&partition, batch)
             guard let copy = try BatchCopy(batch, from: from) else {
                 partition.progress.skip(to: batch.next)

@@ -26,6 +26,7 @@ struct MirrorLoop {
     private var positions: [PartitionName: CopyPosition]
     /// What of that is written in the topic of positions.
     private var noted: [PartitionName: CopyPosition]
+    private var tombstones = MissedTombstones()
     private var copiedRecords = 0
     /// The last time of which all records are copied, or when the mirror began.
     private var lastEnd = ContinuousClock.now
@@ -173,6 +174,7 @@ struct MirrorLoop {
             for (name, progress) in session.progress {
                 positions[name] = CopyPosition(progress, topics: found.ids(of: name.topic))
             }
+            tombstones.add(session.progress)
             // It is unknown which positions were saved.
             noted = [:]
             if let failure = session.failure { throw failure }
@@ -352,8 +354,12 @@ struct MirrorLoop {
         _ session: CopySession,
         _ found: MirroredTopics.Found
     ) async throws {
+        let all = session.progress
+        // Told first: who goes on behind this note does not meet the same gaps.
+        tombstones.add(all)
+        try await tombstones.tell(asking: source)
         var records: [OutgoingRecord] = []
-        for (name, progress) in session.progress {
+        for (name, progress) in all {
             let position = CopyPosition(progress, topics: found.ids(of: name.topic))
             guard noted[name] != position else { continue }
             positions[name] = position

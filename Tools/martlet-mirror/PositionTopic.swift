@@ -38,15 +38,16 @@ struct PositionTopic {
     func load() async throws -> [PartitionName: CopyPosition] {
         let start = try await client.offset(of: Self.partition, at: .earliest)
         let end = try await client.offset(of: Self.partition, at: .latest)
-        let values = Mutex<[String: [UInt8]]>([:])
+        let records = Mutex<[String: FetchedRecord]>([:])
         try await client.read([Self.partition: start..<max(start, end)]) { batch in
             for record in try batch.records() {
                 let key = String(decoding: record.key ?? [], as: UTF8.self)
-                values.withLock { $0[key] = record.value }
+                records.withLock { $0[key] = record }
             }
         }
         var found: [PartitionName: CopyPosition] = [:]
-        for (key, value) in values.withLock({ $0 }) {
+        for (key, record) in records.withLock({ $0 }) {
+            guard let value = record.value else { continue }
             let parts = key.split(separator: "/")
             guard parts.count == 3, parts[0] == sourceID, let partition = Int32(parts[2]) else {
                 continue
@@ -54,7 +55,9 @@ struct PositionTopic {
             let name = PartitionName(String(parts[1]), partition)
             do {
                 try value.withUnsafeBytes { try JSONNesting.validate($0) }
-                found[name] = try JSONDecoder().decode(CopyPosition.self, from: Data(value))
+                var position = try JSONDecoder().decode(CopyPosition.self, from: Data(value))
+                position.time = position.time ?? record.timestamp
+                found[name] = position
             } catch {
                 throw ToolFailure(
                     .refused,
