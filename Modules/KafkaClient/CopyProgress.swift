@@ -27,10 +27,17 @@ public struct CopyProgress: Sendable {
     ///
     /// If that is more than `delete.retention.ms`, they may have deleted keys that the copy has.
     public private(set) var lagAtGap: Int64 = 0
+    /// Where others have written before copied records since this start.
+    ///
+    /// There are 50 ranges at most. The last of so many may also cover copied records.
+    public private(set) var foreign: [Range<Int64>] = []
+    private static let foreignMax = 50
     private var sent: Deque<Sent> = []
     /// The offsets that are to be translated exactly and are not reached yet, the next one last.
     private var wanted: [Int64]
     private var exact: [Int64: Int64] = [:]
+    /// How many records were written behind ``target`` at offsets that no broker has told.
+    private var unplacedCount: Int64 = 0
 
     /// Begins, or goes on with what an earlier start has remembered.
     ///
@@ -87,7 +94,15 @@ public struct CopyProgress: Sendable {
     public mutating func written(at offset: Int64) {
         guard let batch = sent.popFirst() else { return }
         source = batch.next
-        guard offset >= 0, offset < .max / 4 else { return }
+        guard offset >= 0, offset < .max / 4 else {
+            unplacedCount += batch.offsets.reduce(0) { $0 + Int64($1.count) }
+            return
+        }
+        if offset - unplacedCount > target {
+            let first = foreign.count < Self.foreignMax ? target : foreign.removeLast().lowerBound
+            foreign.append(min(first, target)..<offset)
+        }
+        unplacedCount = 0
         var place = offset
         for stretch in batch.offsets {
             map.add(stretch, at: place)

@@ -293,6 +293,31 @@ import Testing
         #expect(CopyStart(after: noted, topics: [], source: 0..<13, target: 0..<0).time == 50_000)
     }
 
+    @Test func `the same dead letters wait in a copy, and those that came meanwhile`() throws {
+        var progress = CopyProgress(source: 100, target: 0)
+        // Others write the offsets 0 and 3.
+        for (source, target) in [(Int64(100), Int64(1)), (102, 4), (104, 6)] {
+            let batch = try FetchedBatch(
+                Self.batch(["a", "b"], at: source),
+                of: Self.place,
+                from: 0
+            )
+            progress.send(try #require(try BatchCopy(batch)), next: batch.next)
+            progress.written(at: target)
+        }
+        let saved = GroupOffset(offset: 105, note: "103")
+        #expect(progress.translate(saved, ofGroup: "other") == GroupOffset(offset: 7, note: "103"))
+        let letters = RetriedLetters(progress.translate(saved, ofGroup: RetriedLetters.group))
+        func waiting(_ letters: RetriedLetters, isHalf: Bool) -> [Int64] {
+            (letters.start..<8).filter { letters.waits($0, isHalf: isHalf) }
+        }
+        #expect(waiting(letters, isHalf: false) == [0, 3, 7])
+        #expect(waiting(letters, isHalf: true) == [0, 3, 5, 6, 7])
+        #expect(waiting(letters.advanced(to: 2, without: []), isHalf: true) == [3, 5, 6, 7])
+        #expect(waiting(letters.advanced(to: 8, without: [0, 6]), isHalf: true) == [0, 6, 7])
+        #expect(letters.advanced(to: 8, without: []).committed == GroupOffset(offset: 8, note: "8"))
+    }
+
     // MARK: Through a broker
 
     @Test func `whole batches go from one topic to another one`() async throws {

@@ -92,23 +92,19 @@ struct LetterJSON: Encodable {
 struct LetterRange {
     let partition: Int32
     let offsets: Range<Int64>
-    /// How far `retry --all` has come; before this offset only half messages still wait.
-    let retried: Int64
+    /// How far `retry --all` has come.
+    let retried: RetriedLetters
 
     /// Whether a letter of this range is still to be dealt with.
-    func waits(_ letter: Letter) -> Bool { letter.place.offset >= retried || letter.isHalf }
+    func waits(_ letter: Letter) -> Bool {
+        retried.waits(letter.place.offset, isHalf: letter.isHalf)
+    }
 }
 
 /// A dead letter topic, which is read a part at a time.
 struct LetterTopic {
     let name: String
     let client: ClusterClient
-
-    /// The consumer group whose offsets say how far `retry --all` has come.
-    ///
-    /// The note of such an offset says from where on half messages may have been left out. Brokers
-    /// know this name, and never let its offsets expire.
-    static let group = "martlet-dead-letters"
 
     /// The offsets of each partition, up to its present end.
     ///
@@ -117,14 +113,13 @@ struct LetterTopic {
         let names = try await client.describe(topic: name).partitions.map {
             PartitionName(name, $0.id)
         }
-        let retried = withRetried ? [:] : try await client.offsets(ofGroup: Self.group)
+        let retried = withRetried ? [:] : try await client.offsets(ofGroup: RetriedLetters.group)
         let starts = try await client.everyOffset(of: names, at: .earliest)
         let ends = try await client.everyOffset(of: names, at: .latest)
         return names.map { name in
             let end = ends[name] ?? 0
-            let reached = retried[name]?.offset ?? 0
-            let firstHalf = Int64(retried[name]?.note ?? "") ?? reached
-            let start = max(starts[name] ?? 0, min(firstHalf, reached))
+            let reached = RetriedLetters(retried[name])
+            let start = max(starts[name] ?? 0, reached.start)
             let offsets = min(start, end)..<end
             return LetterRange(partition: name.partition, offsets: offsets, retried: reached)
         }

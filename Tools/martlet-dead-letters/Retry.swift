@@ -108,21 +108,18 @@ struct Retry: ToolCommand {
     private func sendAll(_ source: LetterTopic, by sender: LetterSender) async throws -> Int {
         var halves = 0
         for range in try await source.ranges(withRetried: false) {
-            var firstHalf: Int64?
+            var leftOut: [Int64] = []
             try await source.read(range.offsets, of: range.partition) { read, next in
                 let part = read.filter(range.waits)
                 // A topic without letters gets no offsets.
                 guard !part.isEmpty else { return }
                 try await sender.send(part.filter { !isLeftOut($0) })
                 halves += part.count(where: isLeftOut)
-                firstHalf = firstHalf ?? part.first(where: isLeftOut)?.place.offset
-                let reached = GroupOffset(
-                    offset: max(next, range.retried),
-                    note: String(firstHalf ?? next)
-                )
+                leftOut += part.filter(isLeftOut).map(\.place.offset)
+                let reached = range.retried.advanced(to: next, without: leftOut).committed
                 let refused = try await source.client.commit(
                     [PartitionName(topic, range.partition): reached],
-                    toGroup: LetterTopic.group
+                    toGroup: RetriedLetters.group
                 )
                 if let error = refused.values.first { throw error }
             }

@@ -41,13 +41,18 @@ struct MirroredGroups {
         for group in groups where group.kind != .share {
             var wanted: [PartitionName: GroupOffset] = [:]
             for (name, committed) in try await source.offsets(ofGroup: group.name) {
-                guard let offset = progress[name]?.translate(committed.offset) else { continue }
-                wanted[name] = GroupOffset(offset: offset, note: committed.note)
+                wanted[name] = progress[name]?.translate(committed, ofGroup: group.name)
             }
             guard !wanted.isEmpty else { continue }
             for (name, present) in try await target.offsets(ofGroup: group.name) {
                 let reached = max(present.offset, known[group.name]?[name] ?? -1)
                 guard let offset = wanted[name]?.offset, offset <= reached else { continue }
+                // When half messages are sent later than the other letters, only the note moves.
+                if group.name == RetriedLetters.group, offset == present.offset,
+                    RetriedLetters(wanted[name]).start > RetriedLetters(present).start
+                {
+                    continue
+                }
                 known[group.name, default: [:]][name] = reached
                 wanted[name] = nil
             }

@@ -176,7 +176,11 @@ final class TopicRestore: Sendable {
         _ producer: Producer
     ) async throws {
         let place = PartitionName(name, partition.id)
-        let wanted = commits.filter { $0.partition == partition.id }.map(\.offset)
+        let wanted = commits.filter { $0.partition == partition.id }.flatMap { commit in
+            commit.group == RetriedLetters.group
+                ? RetriedLetters(GroupOffset(offset: commit.offset, note: commit.note)).offsets
+                : [commit.offset]
+        }
         let progress = CopyProgress(source: partition.first, target: 0, wanted: wanted)
         state.withLock { $0.progress[place] = progress }
         let expired = 0..<oldestKept
@@ -221,8 +225,12 @@ final class TopicRestore: Sendable {
             var offsets: [PartitionName: GroupOffset] = [:]
             for commit in commits {
                 let place = PartitionName(name, commit.partition)
-                guard let offset = progress[place]?.translate(commit.offset) else { continue }
-                offsets[place] = GroupOffset(offset: offset, note: commit.note)
+                guard let copy = progress[place] else { continue }
+                let saved = GroupOffset(offset: commit.offset, note: commit.note)
+                let translated = copy.translate(saved, ofGroup: group)
+                offsets[place] = translated
+                guard group != RetriedLetters.group else { continue }
+                warn(group, skips: copy.foreign.filter { $0.lowerBound < translated.offset }, place)
             }
             guard !offsets.isEmpty else { continue }
             do throws(KafkaClientError) {
@@ -233,6 +241,18 @@ final class TopicRestore: Sendable {
                 tell(group, "\(error)")
             }
         }
+    }
+
+    /// Names records that a group has never read, and that lie before its restored offset.
+    private func warn(_ group: String, skips ranges: [Range<Int64>], _ place: PartitionName) {
+        guard !ranges.isEmpty else { return }
+        let offsets = ranges.map { "\($0.lowerBound) to \($0.upperBound - 1)" }
+        Terminal.say(
+            """
+            martlet restore: warning: group '\(group)' skips what others have written to \(place) \
+            during the restore: offsets \(offsets.joined(separator: ", "))
+            """
+        )
     }
 
     private func tell(_ group: String, _ reason: String) {
