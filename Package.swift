@@ -402,7 +402,7 @@ let testTargets: [Target] = [
     ),
     tests("Simulation"),
     // Not of one module: the laws of the house.
-    .testTarget(name: "TidyTests", path: "Tests/TidyTests", swiftSettings: settings),
+    .testTarget(name: "TidyTests", path: "Tests/TidyTests", swiftSettings: unoptimised),
 ]
 
 /// Every module that decodes what comes from a socket or a file, and what the attacks need beside.
