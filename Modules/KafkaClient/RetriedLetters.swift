@@ -3,7 +3,9 @@
 /// - Shape: an offset of ``group``. Its note is the offset from which half messages still wait.
 ///   After a restore, further letters that wait may follow: `17 0-2 9-10` also names 0, 1 and 9.
 public struct RetriedLetters: Equatable, Sendable {
-    /// The consumer group that keeps this. Brokers know the name, and never let its offsets expire.
+    /// The consumer group that keeps this.
+    ///
+    /// Brokers know the name, and never let its offsets expire.
     public static let group = "martlet-dead-letters"
     /// The most half messages that a note names one by one: brokers limit its size.
     private static let halvesMax = 50
@@ -58,7 +60,9 @@ public struct RetriedLetters: Equatable, Sendable {
         return RetriedLetters(new.committed)
     }
 
-    /// How it is in a copy of the partition. Letters that others have written there wait.
+    /// How it is in a copy of the partition.
+    ///
+    /// Letters that others have written there wait.
     func translated(by progress: CopyProgress) -> RetriedLetters {
         let end = progress.translate(next)
         var new = self

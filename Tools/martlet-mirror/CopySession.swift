@@ -18,7 +18,9 @@ final class CopySession: Sendable {
     private let producer: Producer
 
     /// Prepares everything; `starts` says from where each partition goes on, and `tails` what must
-    /// be compared first. `ids` are those of the topics here.
+    /// be compared first.
+    ///
+    /// `ids` are those of the topics here.
     init(
         to target: ClusterClient,
         _ starts: [PartitionName: CopyStart],
