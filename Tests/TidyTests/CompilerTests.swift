@@ -19,6 +19,7 @@ import Testing
     }
 
     private static func makesTupleAroundAwait(_ text: String) -> Bool {
+        guard text.containsBytes("await") else { return false }
         guard let start = text.firstRange(of: "return (") else { return false }
         return text[start.upperBound...].contains(/,.*\bawait\b/)
     }

@@ -33,8 +33,7 @@ import Testing
         for (constant, text) in all {
             let calls = ["counter", "gauge", "histogram", "observe"]
                 .flatMap { ["\($0)(.\(constant))", "\($0)(.\(constant),"] }
-            // Swift's own search compares characters, and takes a hundred times as long.
-            let isCounted = (calls + ["\"\(text)\""]).contains { strstr(source, $0) != nil }
+            let isCounted = (calls + ["\"\(text)\""]).contains { source.containsBytes($0) }
             #expect(isCounted, "\(text) is counted nowhere")
         }
     }

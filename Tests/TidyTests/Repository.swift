@@ -65,6 +65,11 @@ struct Repository {
     }
 }
 
+extension StringProtocol {
+    /// Like `contains`, which compares characters and is too slow for every line of the project.
+    func containsBytes(_ text: String) -> Bool { withCString { strstr($0, text) != nil } }
+}
+
 /// What a command printed, and how it ended.
 struct CommandResult {
     let status: Int32

@@ -28,7 +28,8 @@ import Testing
 
     @Test func `no line is wider than 100 columns`() {
         for path in repository.handwritten {
-            for (index, line) in repository.lines(path).enumerated() {
+            for (index, line) in repository.lines(path).enumerated()
+            where line.utf8.count > Self.columnsMax {
                 #expect(line.count <= Self.columnsMax, "\(path):\(index + 1)")
             }
         }
@@ -38,7 +39,7 @@ import Testing
         let marks = ["TO" + "DO", "FIX" + "ME", "XX" + "X:"]
         for path in repository.handwritten {
             for (index, line) in repository.lines(path).enumerated() {
-                for mark in marks where line.contains(mark) {
+                for mark in marks where line.containsBytes(mark) {
                     Issue.record("\(path):\(index + 1): \(mark)")
                 }
             }

@@ -27,6 +27,9 @@ struct SourceScanner {
 
     /// The line without its comment and with emptied string literals.
     private static func strip(_ line: Substring) -> String {
+        guard line.containsBytes("\"") || line.containsBytes("//") else {
+            return line.last == " " && line.allSatisfy { $0 == " " } ? "" : String(line)
+        }
         var result = ""
         var isInString = false
         var previous: Character = " "
@@ -47,6 +50,7 @@ struct SourceScanner {
     }
 
     private mutating func readImport(_ text: String, _ line: Int) {
+        guard text.containsBytes("import") else { return }
         let words = text.split(separator: " ")
         guard let place = words.firstIndex(of: "import"), place + 1 < words.count else { return }
         let before = words[..<place]
@@ -60,8 +64,9 @@ struct SourceScanner {
     ]
 
     private mutating func readType(_ text: String, _ line: Int) {
-        let words = text.split { !($0.isLetter || $0.isNumber || $0 == "_") }
-        for keyword in ["struct", "class", "enum", "protocol", "actor", "typealias"] {
+        for keyword in ["struct", "class", "enum", "protocol", "actor", "typealias"]
+        where text.containsBytes(keyword) {
+            let words = text.split { !($0.isLetter || $0.isNumber || $0 == "_") }
             guard let place = words.firstIndex(of: Substring(keyword)), place + 1 < words.count
             else { continue }
             types.append((line, String(words[place + 1])))
@@ -70,6 +75,7 @@ struct SourceScanner {
 
     private mutating func readFunction(at position: Int) {
         let (line, text) = code[position]
+        guard text.containsBytes("func") || text.containsBytes("init") else { return }
         let words = text.split { !($0.isLetter || $0.isNumber || $0 == "_") }
         guard words.contains("func") || words.contains("init") || words.contains("deinit") else {
             return
@@ -107,7 +113,7 @@ extension Substring {
     fileprivate func components(separatedBy separator: String) -> Int {
         var count = 1
         var rest = self
-        while let range = rest.firstRange(of: separator) {
+        while rest.containsBytes(separator), let range = rest.firstRange(of: separator) {
             count += 1
             rest = rest[range.upperBound...]
         }
