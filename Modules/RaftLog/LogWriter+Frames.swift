@@ -415,7 +415,7 @@ extension LogWriter {
 
     /// Whether a write only moves the commit index, which consensus finds again by itself.
     ///
-    /// It costs no sync: it goes along with the next frame, and counts at once.
+    /// It counts at once. If this turn writes no frame, it waits for a checkpoint or a new term.
     private func isLazy(_ write: GroupWrite, _ store: GroupStore) -> Bool {
         guard write.entries.isEmpty, write.controls.isEmpty else { return false }
         return write.hardState.map { isKnown($0, store) } ?? true

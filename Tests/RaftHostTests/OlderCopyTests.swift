@@ -25,8 +25,12 @@ import Testing
         for host in cluster.hosts { cluster.kill(host) }
         let backups = cluster.hosts.prefix(2).map { $0.files.copy() }
         for host in cluster.hosts { try cluster.start(host) }
-        // One by one: a commit index reaches the disk only with the next write.
-        for _ in 0..<3 { try write("new", cluster) }
+        try write("new", count: 3, cluster)
+        // A commit index alone is not written. With a new term it is.
+        let leader = try #require(cluster.waitForLeader())
+        let next = try #require(cluster.hosts.first { $0 !== leader })
+        leader.manager?.transferLeadership(of: 1001, to: next.node)
+        try #require(cluster.run { cluster.leaders().first === next })
         for host in cluster.hosts { cluster.kill(host) }
         for (host, backup) in zip(cluster.hosts, backups) {
             host.files = backup
@@ -42,6 +46,7 @@ import Testing
         try write("other", count: written, cluster)
         let newer = cluster.hosts[2]
         try cluster.start(newer)
+        try #require(newer.machines[1001]?.texts.count == 4)
         #expect(cluster.run { cluster.replica(newer)?.isSuspect == true })
         #expect(newer.log.texts.contains { $0.contains("has gone on from older copies") })
         #expect(cluster.hosts.prefix(2).allSatisfy { cluster.replica($0)?.isSuspect == false })
