@@ -3,6 +3,8 @@ public struct CopyPosition: Codable, Equatable, Sendable {
     /// The offset in the source from which to go on.
     public var source: Int64
     /// The offset in the copy behind the last record that is counted; more may be there.
+    ///
+    /// It is -1 if the copy has lost records, so that the next start copies everything again.
     public var target: Int64
     /// Which offset became which.
     public var map: OffsetMap
@@ -20,8 +22,8 @@ public struct CopyPosition: Codable, Equatable, Sendable {
     /// Notes how far a copy has come.
     public init(_ progress: CopyProgress, topics: [String]) {
         source = progress.source
-        target = progress.target
-        map = progress.map
+        target = progress.hasLostRecords ? -1 : progress.target
+        map = progress.hasLostRecords ? OffsetMap() : progress.map
         epoch = progress.epoch
         time = progress.time
         self.topics = topics

@@ -32,6 +32,8 @@ public struct CopyProgress: Sendable {
     /// There are 50 ranges at most. The last of so many may also cover copied records.
     public private(set) var foreign: [Range<Int64>] = []
     private static let foreignMax = 50
+    /// Whether a batch got offsets that earlier records had: the copy has lost these.
+    public private(set) var hasLostRecords = false
     private var sent: Deque<Sent> = []
     /// The offsets that are to be translated exactly and are not reached yet, the next one last.
     private var wanted: [Int64]
@@ -98,6 +100,7 @@ public struct CopyProgress: Sendable {
             unplacedCount += batch.offsets.reduce(0) { $0 + Int64($1.count) }
             return
         }
+        if offset < target { hasLostRecords = true }
         if offset - unplacedCount > target {
             let first = foreign.count < Self.foreignMax ? target : foreign.removeLast().lowerBound
             foreign.append(min(first, target)..<offset)

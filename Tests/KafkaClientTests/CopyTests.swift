@@ -232,6 +232,24 @@ import Testing
         #expect([5, 6, 7, 8, 9].map { progress.translate($0) } == [0, 1, 2, 4, 5])
     }
 
+    @Test(arguments: [Int64(-1), 2, 3, 4, 5])
+    func `a copy that uses its offsets again gets everything once more`(_ place: Int64) throws {
+        var progress = CopyProgress(source: 0, target: 2)
+        for (source, target) in [(Int64(0), Int64(2)), (2, place), (4, 7)] {
+            let bytes = try Self.batch(["a", "b"], at: source)
+            let batch = try FetchedBatch(bytes, of: Self.place, from: 0)
+            progress.send(try #require(try BatchCopy(batch)), next: batch.next)
+            progress.written(at: target)
+        }
+        let noted = try JSONText.roundTrip(CopyPosition(progress, topics: []))
+        let start = CopyStart(after: noted, topics: [], source: 0..<6, target: 0..<9)
+        if place == 2 || place == 3 {
+            #expect(start.source == 0 && start.remark == .startedOver)
+        } else {
+            #expect(start.source == 6 && start.remark == nil)
+        }
+    }
+
     @Test func `a start goes on behind the last note, or begins anew when a topic is another one`()
     {
         var position = CopyPosition(CopyProgress(source: 50, target: 40), topics: ["s", "t"])

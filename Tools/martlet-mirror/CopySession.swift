@@ -53,6 +53,8 @@ final class CopySession: Sendable {
 
     /// What has gone wrong, if anything.
     var failure: Failure? { copying.failure }
+    /// Whether a copy has lost records that it had taken.
+    var hasLostRecords: Bool { copying.hasLostRecords }
     /// How many records were sent.
     var recordCount: Int { copying.recordCount }
     /// How far each partition is.
@@ -134,6 +136,9 @@ private final class Copying: Sendable {
 
     var consumer: Consumer? { state.withLock { $0.consumer } }
     var failure: CopySession.Failure? { state.withLock { $0.failure } }
+    var hasLostRecords: Bool {
+        state.withLock { state in state.partitions.values.contains { $0.progress.hasLostRecords } }
+    }
     var recordCount: Int { state.withLock { $0.recordCount } }
     var progress: [PartitionName: CopyProgress] {
         state.withLock { $0.partitions.mapValues(\.progress) }

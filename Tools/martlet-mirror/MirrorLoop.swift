@@ -154,12 +154,13 @@ struct MirrorLoop {
             try await note(session, found)
             await session.flush()
             await session.start(from: source, ids: found.sourceIDs)
-            let next = try await follow(session, found, ends)
+            var next = try await follow(session, found, ends)
             await session.stop()
             await session.flush()
             try await note(session, found)
             await session.flush()
             if let failure = session.failure { throw failure }
+            if session.hasLostRecords { next = next ?? found }
             if next == nil { try await groups?.copy(session.progress, looksForGap: true) }
             copiedRecords += session.recordCount
             await session.close()
@@ -284,6 +285,7 @@ struct MirrorLoop {
         while true {
             try await Task.sleep(for: .milliseconds(100))
             if let failure = session.failure { throw failure }
+            if session.hasLostRecords { return found }
             if endsWhenCopied {
                 let now = session.lag(to: ends)
                 if now == 0 { return nil }
@@ -304,10 +306,19 @@ struct MirrorLoop {
             if !endsWhenCopied, lastLook.duration(to: .now) > Self.lookPause {
                 let now = try await topics.look()
                 if now != found { return now }
+                if await hasShortCopy(session) { return found }
                 lastLook = .now
             }
             try await tellProgress(session, &mark)
         }
+    }
+
+    /// Whether a copy seems to end before what was written to it; the next plan makes sure.
+    private func hasShortCopy(_ session: CopySession) async -> Bool {
+        // Taken first, since the copying goes on.
+        let written = session.progress.mapValues(\.target)
+        let ends = try? await target.offsets(of: Array(written.keys), at: .latest)
+        return written.contains { name, end in (ends?[name] ?? end) < end }
     }
 
     /// Says when everything is copied for the first time or after long, and until then how much is
