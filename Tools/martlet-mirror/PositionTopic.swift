@@ -21,6 +21,13 @@ struct PositionTopic {
         self.client = client
         self.sourceID = sourceID
         let cluster = try await client.describe(topics: [Self.name])
+        guard cluster.topics.first?.error != .topicAuthorizationFailed else {
+            throw ToolFailure(
+                .refused,
+                "the user has no rights for topic '\(Self.name)' here",
+                advice: "A mirror creates, reads and writes it to note how far it is."
+            )
+        }
         guard cluster.topics.first?.isUnknown ?? true else { return }
         let topic = NewTopic(
             name: Self.name,
