@@ -8,6 +8,14 @@ extension ClusterMetadata {
     private static let groupGap: UInt64 = 1 << 16
     private static let producerIDGap: Int64 = 1 << 30
 
+    /// Whether another copy of the metadata is the better one to recover from.
+    ///
+    /// Controllers on older data count versions anew, so a copy that has forgotten partitions may
+    /// have the highest version. It has given out fewer group ids, though.
+    public func isBehind(_ other: ClusterMetadata) -> Bool {
+        (nextGroupID, version) < (other.nextGroupID, other.version)
+    }
+
     /// The metadata with which a single new controller continues when all others are lost.
     ///
     /// - Returns: the metadata, and the controller's replica in its group.

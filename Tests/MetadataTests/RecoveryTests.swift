@@ -3,6 +3,20 @@ import Model
 import Testing
 
 @Suite struct RecoveryTests {
+    @Test func `a copy that has forgotten a topic is behind, whatever its version`() throws {
+        var whole = Cluster.withBrokers(1)
+        var forgetful = whole
+        try whole.createTopic("t", 1, [[1]])
+        for _ in 1...3 {
+            let before = forgetful.metadata
+            forgetful.apply(.allocateProducerIDs(1_000))
+            #expect(before.isBehind(forgetful.metadata))
+            #expect(forgetful.metadata.isBehind(whole.metadata))
+            #expect(!whole.metadata.isBehind(forgetful.metadata))
+        }
+        #expect(forgetful.metadata.version > whole.metadata.version)
+    }
+
     @Test func `one new controller goes on with everything, and gives no number twice`() throws {
         var metadata = ClusterMetadata()
         let old = (1...3).map { id in

@@ -47,7 +47,7 @@ struct RecoverControllers: ToolCommand {
         let files = RealFiles()
         try requireEmpty(settings.dataDirectory, files)
         let copies = try read(files)
-        let newest = copies.max { $0.copy.metadata.version < $1.copy.metadata.version }
+        let newest = copies.max { $0.copy.metadata.isBehind($1.copy.metadata) }
         guard let newest else { throw ToolFailure(.usage, "no directory is given") }
         show(copies, newest, settings)
         guard yes || Terminal.confirm("Begin with controller \(settings.controllerID)?") else {
