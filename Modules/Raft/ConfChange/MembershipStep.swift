@@ -115,7 +115,9 @@ extension MembershipStep {
     ///
     /// 1. A joint configuration is left first; RaftHost does that, whoever began it.
     /// 2. Learners that are to leave are removed.
-    /// 3. Voters that stand in the way of their successors are removed.
+    /// 3. Voters that stand in the way of their successors are removed. Silent ones go first: the
+    ///    others may be needed for a majority until then, and stay until a majority of the rest
+    ///    has caught up. The last voter gets a second one first.
     /// 4. Each replica that is to join is added as a learner, and gets the entries.
     /// 5. When those of an exchange have caught up, one change gives them their votes and removes
     ///    the voters that are to leave.
@@ -133,9 +135,16 @@ extension MembershipStep {
         if let learner = members.learners.first(where: { leaving.contains($0) }) {
             return .change([ConfChangeSingle(.removeNode, learner)])
         }
-        if let voter = members.voters.first(where: { target.removedFirst.contains($0) }) {
+        let inTheWay = members.voters.filter { target.removedFirst.contains($0) }
+        if let voter = inTheWay.first(where: { !group.isActive($0) }) ?? inTheWay.first {
             let rest = members.voters.filter { $0 != voter }
-            guard !rest.isEmpty, group.isMajorityActive(of: rest) else { return .wait(.noMajority) }
+            guard !rest.isEmpty else { return addSecondVoter(target, group) }
+            guard group.isMajorityActive(of: rest) else { return .wait(.noMajority) }
+            // One that has only answered a heartbeat may yet find that its log is of no use.
+            let behind = rest.filter { !group.hasCaughtUp($0) }
+            if group.isActive(voter), behind.count * 2 >= rest.count {
+                return .wait(.catchingUp(behind[0]))
+            }
             guard voter != group.own else { return handOver(target, group) }
             return .change([ConfChangeSingle(.removeNode, voter)])
         }
@@ -145,6 +154,22 @@ extension MembershipStep {
         }
         if let node = missing.first { return .wait(.notStarted(node)) }
         return exchange(target, group)
+    }
+
+    /// Gives the only voter, which is in the way of its successor, somebody to hand over to.
+    private static func addSecondVoter(
+        _ target: MembershipTarget,
+        _ group: MembershipView
+    ) -> MembershipStep {
+        let running = target.exchanges.flatMap(\.joining).filter { !target.notStarted.contains($0) }
+        if let node = running.first(where: { !group.all.contains($0) }) {
+            return .change([ConfChangeSingle(.addLearnerNode, node)])
+        }
+        let learners = running.filter { group.members.learners.contains($0) }
+        if let node = learners.first(where: group.hasCaughtUp) {
+            return .change([ConfChangeSingle(.addNode, node)])
+        }
+        return .wait(learners.first.map { .catchingUp($0) } ?? .noMajority)
     }
 
     /// Steps 5 and 6.

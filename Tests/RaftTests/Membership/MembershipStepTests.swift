@@ -72,6 +72,33 @@ import Testing
         #expect(next(target, group([1, 3])) == .wait(.notStarted(4)))
     }
 
+    @Test func `of two voters in the way the silent one is removed first`() {
+        let target = MembershipTarget(
+            voters: [1, 4, 5],
+            exchanges: [.init(joining: [4, 5], leaving: [2, 3])],
+            notStarted: [4, 5],
+            removedFirst: [2, 3]
+        )
+        #expect(next(target, group([1, 2, 3], silent: [3])) == .change([.init(.removeNode, 3)]))
+        #expect(next(target, group([1, 2, 3], silent: [2])) == .change([.init(.removeNode, 2)]))
+        #expect(next(target, group([1, 2, 3], silent: [2, 3])) == .wait(.noMajority))
+        #expect(next(target, group([1, 2, 3], behind: [3])) == .wait(.catchingUp(3)))
+    }
+
+    @Test func `the last voter in the way gets a second one, and hands over to it`() {
+        let target = MembershipTarget(
+            voters: [4, 5],
+            exchanges: [.init(joining: [4, 5], leaving: [1])],
+            notStarted: [4],
+            removedFirst: [1]
+        )
+        #expect(next(target, group([1])) == .change([.init(.addLearnerNode, 5)]))
+        #expect(next(target, group([1], learners: [5], behind: [5])) == .wait(.catchingUp(5)))
+        #expect(next(target, group([1], learners: [5])) == .change([.init(.addNode, 5)]))
+        #expect(next(target, group([1, 5])) == .transfer(5))
+        #expect(next(target, group(own: 5, [1, 5])) == .change([.init(.removeNode, 1)]))
+    }
+
     @Test func `a leader that is to leave hands over to the preferred leader, if that can lead`() {
         let target = MembershipTarget(
             voters: [3, 2],
