@@ -123,7 +123,7 @@ public final class Partition {
     ///
     /// The range begins at half of the shortest election timeout, and is as long as `electionMax`.
     /// Meanwhile clients are not sent to that leader: they would wait for a machine that has gone.
-    private static let silentTicks = 5..<35
+    static let silentTicks = 5..<35
     /// Batches that were sent again while the first copy is not committed; they wait for it.
     var duplicates: [(batch: ProducerBatch, wanted: Acknowledgement, ticket: ProposalTicket)] = []
     /// The table that is told how produces have ended.

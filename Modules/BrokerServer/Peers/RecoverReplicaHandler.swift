@@ -42,7 +42,9 @@ extension Shard {
             lastIndex: last,
             endOffset: replica.log.nextOffset,
             highWatermark: replica.highWatermark,
-            hasLeader: replica.leadership.leader != .none,
+            // A replica without a vote never campaigns, so it remembers a leader that is gone.
+            hasLeader: replica.leadership.leader != .none
+                && replica.leaderSilence < Partition.silentTicks.upperBound,
             isVoter: (members.voters + members.votersOutgoing).contains(replica.nodeID)
         )
         guard let term = request.continueAfter else { return .success(state) }

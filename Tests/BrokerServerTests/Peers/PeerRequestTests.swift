@@ -4,6 +4,7 @@ import LogCapture
 import Metadata
 import Model
 import NIOCore
+import NIOEmbedded
 import Raft
 import RaftHost
 import RaftLog
@@ -160,6 +161,36 @@ import Testing
         let deleted = try await broker.reference.run { $0.shard.recover(question) }
         #expect(deleted == .failure(.replicaNotRunning))
         try await broker.stop()
+    }
+
+    @Test func `a replica without a vote does not count a leader that is gone`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let (own, other) = (NodeID(owner: 1, incarnation: 1), NodeID(owner: 2, incarnation: 1))
+        let order = StartPartitionRaftGroupRequest(
+            raftGroupID: 1001,
+            topicID: Self.topic,
+            topicName: "test-topic",
+            partitionID: 0,
+            nodeMembers: ["\(own)": "127.0.0.1:9192", "\(other)": "127.0.0.1:9193"],
+            join: true,
+            directoryID: manual.broker.manager.directory.directoryID
+        )
+        func pass(ticks: Int) {
+            for _ in 0..<ticks {
+                manual.loop.advanceTime(by: .milliseconds(100))
+                manual.settle()
+            }
+        }
+        manual.broker.shard.start(order, Self.requestID) { _ in }
+        pass(ticks: 3)
+        let news = Message(type: .heartbeat, to: own, from: other, term: 5)
+        manual.broker.manager.receive([ReceivedMessage(group: 1001, message: news, chain: nil)])
+        pass(ticks: 3)
+        let question = RecoverReplicaRequest(group: 1001, node: own)
+        #expect(try manual.broker.shard.recover(question).get().hasLeader)
+        pass(ticks: 50)
+        #expect(try !manual.broker.shard.recover(question).get().hasLeader)
     }
 
     @Test func `stopping keeps the data and purging deletes it`() async throws {
