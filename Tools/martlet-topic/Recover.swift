@@ -136,7 +136,10 @@ struct Recover: ToolCommand {
             if let number, !topic.partitions.contains(where: { $0.id == number }) {
                 throw KafkaClientError.unknownPartition(topic: name, partition: number)
             }
-            for partition in topic.partitions
+            // A broker whose own copy is damaged still names the last leader: ask all of them.
+            var joined: TopicDescription?
+            if number == nil { joined = try await client.survey(topics: [name]).topics.first }
+            for partition in (joined ?? topic).partitions
             where number == partition.id || number == nil && partition.leader < 0 {
                 found.append(PartitionName(name, partition.id))
             }
