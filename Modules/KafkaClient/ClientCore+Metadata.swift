@@ -5,8 +5,14 @@ import NIOCore
 // What the cluster looks like, and who leads what.
 extension ClientCore {
     /// Asks the cluster about brokers and topics; nil asks for all topics.
-    func describe(_ names: [String]?, _ completion: @escaping Completion<ClusterDescription>) {
-        anyConnection { [self] result in
+    ///
+    /// Without an address, any broker is asked.
+    func describe(
+        _ names: [String]?,
+        at address: Address? = nil,
+        _ completion: @escaping Completion<ClusterDescription>
+    ) {
+        connection(to: address) { [self] result in
             switch result {
             case .failure(let error): completion(.failure(error))
             case .success(let connection):

@@ -9,12 +9,13 @@ import Testing
     /// A broker with a topic, and a client of it that gives up after a while.
     static func setUp(
         partitions: Int = 1,
-        deadline: TimeAmount = .seconds(20)
+        deadline: TimeAmount = .seconds(20),
+        requestTimeout: TimeAmount = ClientOptions().requestTimeout
     ) async throws -> (FakeBroker, ClusterClient) {
         let broker = try await FakeBroker.start()
         await broker.create("orders", partitions: partitions)
         var options = ClientOptions()
-        options.deadline = deadline
+        (options.deadline, options.requestTimeout) = (deadline, requestTimeout)
         options.retryPause = .milliseconds(5)
         return (broker, ClusterClient(bootstrap: [broker.address], options: options))
     }

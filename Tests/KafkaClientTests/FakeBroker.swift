@@ -46,6 +46,8 @@ final class FakeBroker: Sendable {
         /// Whether answers wait until they are released.
         var holdsAnswers = false
         var heldAnswers: [() -> Void] = []
+        /// The broker whose machine is gone: it answers nothing and closes nothing.
+        var silentBroker: Int32?
         /// The version range of each API; nil takes what the codecs know.
         var range: (ApiKey) -> ClosedRange<Int16>? = { KafkaVersions.advertised($0) }
         var clusterBrokers: [Int32: Address] = [:]

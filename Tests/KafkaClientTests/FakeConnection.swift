@@ -21,6 +21,7 @@ final class FakeConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard state.silentBroker != id else { return }
         var bytes = unwrapInboundIn(data)
         received.writeBuffer(&bytes)
         // Whatever speaks something else, such as TLS, seems to send a huge request.

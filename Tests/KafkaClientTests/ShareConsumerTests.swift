@@ -19,7 +19,10 @@ import Testing
         init(records: [Int], lockMs: Int32 = 60_000, limits: RecordLimits = RecordLimits())
             async throws
         {
-            let (first, client) = try await ClusterClientTests.setUp(partitions: records.count)
+            let (first, client) = try await ClusterClientTests.setUp(
+                partitions: records.count,
+                requestTimeout: .hours(1)
+            )
             brokers = [first, try await FakeBroker.start(id: 1, joining: first)]
             self.client = client
             await first.with { state in
@@ -114,6 +117,20 @@ import Testing
         try await scene.consumer.acknowledge(first.map(\.ticket), as: .accept)
         #expect(await scene.broker.with { $0.share.records[0] } == [0: .done(type: 1)])
         #expect(await scene.take(1).map(\.record.offset) == [1])
+        await scene.end()
+    }
+
+    @Test(arguments: [false, true])
+    func `a former leader that is silent is not waited for`(acknowledges: Bool) async throws {
+        var scene = try await Scene(records: [2])
+        let first = await scene.take(1)
+        await scene.broker.with { state in
+            state.leaders[.init(topic: "orders", partition: 0)] = 1
+            state.silentBroker = 0
+        }
+        if acknowledges { try await scene.consumer.acknowledge(first.map(\.ticket), as: .accept) }
+        #expect(await scene.take(1).map(\.record.offset) == [1])
+        await scene.broker.with { $0.silentBroker = nil }
         await scene.end()
     }
 

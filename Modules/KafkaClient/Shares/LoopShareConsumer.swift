@@ -42,6 +42,7 @@ final class LoopShareConsumer {
     private var isStepPlanned = false
     private var nextRefresh = NIODeadline.distantPast
     private var refreshPause = RetryPause()
+    private var nextLeaderCheck = NIODeadline.distantPast
     private var nextTrouble: [Bool: NIODeadline] = [:]
     private var closing: (deadline: NIODeadline, done: () -> Void)?
     private(set) var isClosed = false
@@ -110,6 +111,7 @@ final class LoopShareConsumer {
             return finish()
         }
         watchLocks()
+        watchLeaders()
         tellAssignment()
         let assigned = Dictionary(grouping: member.partitions) { leader(of: $0) }
         let due = Dictionary(grouping: answers.values) { leader(of: $0.partition) }
@@ -178,6 +180,27 @@ final class LoopShareConsumer {
             nextRefresh = .now() + refreshPause.next(core.options)
             if case .failure(let error) = result { tell(error) }
             planStep()
+        }
+    }
+
+    /// Asks another broker who leads while an answer is late, and leaves a former leader.
+    ///
+    /// A machine that is gone closes no connection, and the timeouts add up to more than a lock
+    /// lasts. A leader that is only slow is waited for.
+    private func watchLeaders() {
+        guard nextLeaderCheck <= .now() else { return }
+        let late = sessions.values.filter(\.isLate).map(\.address)
+        guard !late.isEmpty else { return }
+        nextLeaderCheck = .now() + .seconds(1)
+        guard let other = Set(core.brokers.values).subtracting(late).randomElement() else { return }
+        core.describe(topics, at: other) { [self] result in
+            guard case .success = result, !isClosed else { return }
+            let partitions = topics.flatMap { core.topics[$0]?.partitions ?? [] }
+            let leaders = Set(partitions.compactMap { core.brokers[$0.leader] })
+            for session in sessions.values
+            where session.isLate && !leaders.contains(session.address) {
+                session.stopWaiting()
+            }
         }
     }
 

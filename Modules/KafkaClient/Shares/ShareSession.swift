@@ -48,7 +48,10 @@ final class ShareSession {
     private var epoch: Int32 = 0
     private var partitions: [SharePartition] = []
     private var isEnded = false
+    private var lastAcknowledgement = NIODeadline.distantPast
 
+    /// After this time an answer is late; a fetch waits far less for records.
+    private static let patience = TimeAmount.seconds(2)
     /// The most bytes that a fetch asks for; a broker sends one batch in any case.
     private static let fetchBytesMax: Int32 = 8 << 20
 
@@ -60,6 +63,13 @@ final class ShareSession {
     var isOpen: Bool {
         guard case .open(let connection) = state else { return false }
         return !connection.isClosed
+    }
+
+    /// Whether an answer takes so long that the broker's machine may be gone.
+    var isLate: Bool {
+        let now = NIODeadline.now()
+        if isFetching, lastFetch + Self.patience < now { return true }
+        return isAcknowledging && lastAcknowledgement + Self.patience < now
     }
 
     /// Connects and opens the session, unless that is done, under way, or has just failed.
@@ -113,7 +123,7 @@ final class ShareSession {
         _ completion: @escaping ClientCore.Completion<ShareAcknowledgeResponse>
     ) {
         guard case .open(let connection) = state else { return completion(.failure(.closed)) }
-        isAcknowledging = true
+        (isAcknowledging, lastAcknowledgement) = (true, .now())
         let request = acknowledgeRequest(answers, epoch: takeEpoch())
         core.call(.shareAcknowledge, request, over: connection) {
             [self] (result: Result<ShareAcknowledgeResponse, KafkaClientError>) in
@@ -138,6 +148,15 @@ final class ShareSession {
     func abandon() {
         isEnded = true
         if case .open(let connection) = state { connection.fail(.closed) }
+    }
+
+    /// Lets all requests to this broker fail, so that they are sent to others.
+    func stopWaiting() {
+        guard case .open(let connection) = state else { return }
+        let error = connection.closedError("it is silent, and leads no more")
+        // This one first, or the next question for the leaders might wait on it.
+        core.openConnection(to: address)?.fail(error)
+        drop(connection, error)
     }
 
     private func send(
