@@ -10,21 +10,31 @@ import Testing
 @testable import BrokerServer
 
 @Suite(.timeLimit(.minutes(2))) struct StartingPartitionTests {
+    /// Starts the partition of a topic that the metadata do not have yet.
+    private static func startEarly(
+        _ name: TopicName,
+        _ setting: ConfigEntry,
+        _ controller: TestController
+    ) -> TopicCreation {
+        let creation = TopicCreation(
+            name: name,
+            topicID: TopicID(UniqueID(high: 7, low: 7)),
+            assignments: [[1]],
+            configs: TopicConfigs([setting])
+        )
+        var later = controller.cluster
+        _ = later.apply(.createTopic(creation), at: controller.cluster.version + 1)
+        if let topic = later.topic(name) { controller.start(topic) }
+        return creation
+    }
+
     @Test func `a partition follows the settings that came while it started`() async throws {
         let broker = try await TestBroker.start()
         let name = try #require(TopicName("t"))
         try await broker.reference.run { broker in
             guard let controller = broker.controllers as? TestController else { return }
-            let creation = TopicCreation(
-                name: name,
-                topicID: TopicID(UniqueID(high: 7, low: 7)),
-                assignments: [[1]],
-                configs: TopicConfigs([ConfigEntry("martlet.delay.enable", "true")])
-            )
-            // The order overtakes the metadata.
-            var later = controller.cluster
-            _ = later.apply(.createTopic(creation), at: controller.cluster.version + 1)
-            if let topic = later.topic(name) { controller.start(topic) }
+            let setting = ConfigEntry("martlet.delay.enable", "true")
+            let creation = Self.startEarly(name, setting, controller)
             controller.commit(.createTopic(creation))
         }
         await broker.waitForLeaders(of: "t")
@@ -40,15 +50,7 @@ import Testing
         defer { manual.close() }
         let controller = try #require(manual.broker.controllers as? TestController)
         let name = try #require(TopicName("t"))
-        let creation = TopicCreation(
-            name: name,
-            topicID: TopicID(UniqueID(high: 7, low: 7)),
-            assignments: [[1]],
-            configs: TopicConfigs([ConfigEntry("cleanup.policy", "compact")])
-        )
-        var later = controller.cluster
-        _ = later.apply(.createTopic(creation), at: controller.cluster.version + 1)
-        controller.start(try #require(later.topic(name)))
+        let creation = Self.startEarly(name, ConfigEntry("cleanup.policy", "compact"), controller)
         let shard = manual.broker.shard
         for _ in 0..<90 where shard.table.partition("t", 0)?.isConfirmedLeader != true {
             manual.settle()
