@@ -52,7 +52,7 @@ import Testing
         #expect(cluster.hosts.prefix(2).allSatisfy { cluster.replica($0)?.isSuspect == false })
     }
 
-    @Test func `copies that were given up do not silence the one that went on alone`() throws {
+    @Test func `copies that were given up do not depose the one that went on alone`() throws {
         let cluster = try restored()
         try write("other", count: 9, cluster)
         let last = cluster.hosts[2]
@@ -62,7 +62,8 @@ import Testing
         let replica = try #require(cluster.replica(last))
         #expect(cluster.run { replica.leadership.isConfirmed })
         cluster.losesPacket = { _, _, _ in false }
-        #expect(!cluster.run(ticks: 30) { replica.isSuspect })
+        #expect(!cluster.run(ticks: 30) { replica.isSuspect || !replica.leadership.isLeader })
+        #expect(replica.term < 1000)
         for host in cluster.hosts.prefix(2) { cluster.kill(host) }
         #expect(cluster.run { replica.leadership.isConfirmed })
         #expect(last.machines[1001]?.texts == ["old", "new", "new", "new"])
