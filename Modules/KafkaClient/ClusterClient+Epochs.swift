@@ -80,8 +80,9 @@ extension ClusterClient {
     /// tells of none.
     public func recoveryOffset(of name: PartitionName) async throws(KafkaClientError) -> Int64? {
         let end = try await mark(of: name, timestamp: -1)
-        // Elections alone do not come that far.
-        guard let epoch = end.epoch, epoch > 100_000_000 else { return nil }
+        guard let epoch = end.epoch, Term(UInt64(clamping: epoch)).followsRecovery else {
+            return nil
+        }
         let first = try await reusedOffset(of: name, end.offset, epoch - LogMark.epochLeap).get()
         return first ?? end.offset
     }

@@ -17,6 +17,10 @@ public struct Term: SteppableInteger {
     /// The term as Kafka's 32-bit leader epoch; saturates at `Int32.max`.
     @inlinable
     public var leaderEpoch: Int32 { Int32(clamping: rawValue) }
+    /// Whether the group was recovered in this term or an earlier one.
+    ///
+    /// A recovery takes the seconds since 2020 as its term. Elections alone do not come that far.
+    public var followsRecovery: Bool { rawValue > 100_000_000 }
 }
 
 /// A Kafka offset: the number of a record in its partition, dense and counted from 0.

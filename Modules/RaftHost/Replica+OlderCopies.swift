@@ -32,13 +32,15 @@ extension Replica {
         return message.entries.first { hasAppliedOther(than: $0.term, at: $0.index) }?.index
     }
 
-    /// Whether this replica leads as the only voter, and the sender is not a member.
+    /// Whether this replica leads a recovered partition alone, and the sender is not a member.
     ///
     /// Copies that were given up for lost may come back. From an answer they would learn the term,
     /// elect one of themselves in a later one, and hide all records since the recovery.
+    ///
+    /// Any other single voter must listen: it may be an old copy of a group that has grown since.
     func ignores(_ sender: NodeID) -> Bool {
         configuration.voters.count == 1 && leadership.isLeader && voters == [nodeID]
-            && !members.contains(sender)
+            && term.followsRecovery && log.keepsRecords && !members.contains(sender)
     }
 
     /// Whether a leader is a member, or has taken the place of one.

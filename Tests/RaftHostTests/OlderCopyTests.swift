@@ -35,7 +35,7 @@ import Testing
         for (host, backup) in zip(cluster.hosts, backups) {
             host.files = backup
             try cluster.start(host)
-            cluster.replica(host)?.skipTerms(through: 1000)
+            cluster.replica(host)?.skipTerms(through: 200_001_000)
         }
         return cluster
     }
@@ -58,15 +58,28 @@ import Testing
         let last = cluster.hosts[2]
         cluster.losesPacket = { from, to, _ in from == last.owner || to == last.owner }
         try cluster.start(last)
-        try #require(last.manager).continueAlone(1001, after: 500)
+        try #require(last.manager).continueAlone(1001, after: 200_000_000)
         let replica = try #require(cluster.replica(last))
         #expect(cluster.run { replica.leadership.isConfirmed })
         cluster.losesPacket = { _, _, _ in false }
         #expect(!cluster.run(ticks: 30) { replica.isSuspect || !replica.leadership.isLeader })
-        #expect(replica.term < 1000)
+        #expect(replica.term < 200_001_000)
         for host in cluster.hosts.prefix(2) { cluster.kill(host) }
         #expect(cluster.run { replica.leadership.isConfirmed })
         #expect(last.machines[1001]?.texts == ["old", "new", "new", "new"])
+    }
+
+    @Test func `an only voter that was never recovered steps down for a later leader`() throws {
+        let cluster = HostCluster()
+        cluster.keepsRecords = true
+        try cluster.startGroup(on: 1)
+        let host = try #require(cluster.waitForLeader())
+        let replica = try #require(cluster.replica(host))
+        let other = cluster.hosts[1].node
+        let news = Message(type: .heartbeat, to: host.node, from: other, term: replica.term + 1)
+        host.manager?.receive([ReceivedMessage(group: 1001, message: news, chain: nil)])
+        cluster.settle()
+        #expect(replica.leadership.leader == other)
     }
 
     @Test func `a newer copy that is there is elected, in a term that nobody has used`() throws {
@@ -74,7 +87,7 @@ import Testing
         let newer = cluster.hosts[2]
         try cluster.start(newer)
         #expect(cluster.waitForLeader() === newer)
-        #expect(cluster.replica(newer)?.leadership.term == 1001)
+        #expect(cluster.replica(newer)?.leadership.term == 200_001_001)
         #expect(cluster.run { cluster.hosts.allSatisfy { $0.machines[1001]?.texts.count == 4 } })
     }
 }

@@ -64,7 +64,10 @@ import Testing
         _ request: FetchRequest,
         version: Int16
     ) async throws -> FetchResponse {
+        var attempt = 0
         while true {
+            attempt += 1
+            try #require(attempt <= 1_000, "the broker never follows")
             try await follow(broker)
             let response = try await client.call(.fetch, version, request, FetchResponse.self)
             let isFollower = try await broker.reference.run {
