@@ -21,7 +21,7 @@ final class ClientConnections {
     private var connectionsGauge: GaugePart
     private let metrics: BrokerMetrics
     private let logger: Logger
-    private var connections: [ObjectIdentifier: KafkaConnection] = [:]
+    private(set) var connections: [ObjectIdentifier: KafkaConnection] = [:]
     private let limits: SharedLimits
     /// Gives TLS handshakes their turns.
     private let handshakes: TLSHandshakeQueue

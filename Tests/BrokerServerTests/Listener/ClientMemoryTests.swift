@@ -78,6 +78,20 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a fetch for another event loop has a limit when no memory is left`() async throws {
+        let broker = try await TestBroker.start { $0.limits.memoryMax = 4 << 20 }
+        let client = try await broker.client()
+        try await Self.wait(broker) { !$0.clients.connections.isEmpty }
+        let limits = try await broker.reference.run { broker in
+            broker.memory.change(by: 3 << 20)
+            defer { broker.memory.change(by: -(3 << 20)) }
+            return broker.clients.connections.values.map { broker.memory.heldMax(of: $0) }
+        }
+        #expect(limits == [3 << 20])
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test func `half requests stay within the budget, and whole ones get through`() async throws {
         let broker = try await TestBroker.start {
             $0.limits.memoryMax = 4 << 20
