@@ -351,7 +351,7 @@ extension RaftManager: RaftMessageSink {
     /// - Parameter hasBase: whether the records before a snapshot are here.
     func receive(_ message: Message, for replica: Replica, hasBase: Bool = false) {
         guard message.to == replica.nodeID, !replica.isSuspect else { return }
-        guard !replica.ignores(message.from) else { return }
+        guard !replica.ignores(message) else { return }
         if let index = replica.entryContradicted(by: message) {
             guard replica.canBeOutvoted(by: message.from) else { return }
             LogLines.outvoted(replica, at: index, logger)

@@ -32,15 +32,18 @@ extension Replica {
         return message.entries.first { hasAppliedOther(than: $0.term, at: $0.index) }?.index
     }
 
-    /// Whether this replica leads a recovered partition alone, and the sender is not a member.
+    /// Whether a message to a recovered partition is taken for one of a copy that was given up.
     ///
-    /// Copies that were given up for lost may come back. From an answer they would learn the term,
-    /// elect one of themselves in a later one, and hide all records since the recovery.
+    /// Such copies may come back. From an answer they would learn the term, elect one of themselves
+    /// in a later one, and hide all records since the recovery.
     ///
-    /// Any other single voter must listen: it may be an old copy of a group that has grown since.
-    func ignores(_ sender: NodeID) -> Bool {
-        configuration.voters.count == 1 && leadership.isLeader && voters == [nodeID]
-            && term.followsRecovery && log.keepsRecords && !members.contains(sender)
+    /// A sender that is not known as a member may also have joined lately, and must be heard. But
+    /// if its term is before that of the last entry here, it can neither lead nor get this vote.
+    func ignores(_ message: Message) -> Bool {
+        guard term.followsRecovery, log.keepsRecords else { return false }
+        let isAlone = configuration.voters.count == 1 && voters == [nodeID]
+        let isBehind = message.term < term && (isAlone || message.term < lastTerm)
+        return (isBehind || (isAlone && leadership.isLeader)) && !members.contains(message.from)
     }
 
     /// Whether a leader is a member, or has taken the place of one.
@@ -50,6 +53,8 @@ extension Replica {
     func canBeOutvoted(by leader: NodeID) -> Bool {
         members.contains { $0.owner == leader.owner && $0 <= leader }
     }
+
+    private var lastTerm: Term { (try? log.term(at: log.lastIndex)) ?? 0 }
 
     private func hasAppliedOther(than term: Term, at index: LogIndex) -> Bool {
         let start = log.firstIndex - 1

@@ -69,6 +69,31 @@ import Testing
         #expect(last.machines[1001]?.texts == ["old", "new", "new", "new"])
     }
 
+    @Test(arguments: [MessageType.preVote, .heartbeat, .append])
+    func `no voter of a recovered group tells its term to a former member`(type: MessageType) throws
+    {
+        let cluster = try restored()
+        try write("other", cluster)
+        let former = NodeID(owner: cluster.hosts[2].owner, incarnation: 7)
+        try cluster.start(cluster.hosts[2])
+        var answers = 0
+        cluster.loses = { message in
+            if message.to == former { answers += 1 }
+            return false
+        }
+        func send(in term: Term, to host: HostCluster.Host) {
+            let message = Message(type: type, to: host.node, from: former, term: term)
+            host.manager?.receive([ReceivedMessage(group: 1001, message: message, chain: nil)])
+            cluster.settle()
+        }
+        for host in cluster.hosts.prefix(2) { send(in: 5, to: host) }
+        #expect(answers == 0)
+        // A later leader may have joined while this replica was away.
+        guard type != .preVote else { return }
+        send(in: 200_002_000, to: cluster.hosts[0])
+        #expect(cluster.replica(cluster.hosts[0])?.term == 200_002_000)
+    }
+
     @Test func `an only voter that was never recovered steps down for a later leader`() throws {
         let cluster = HostCluster()
         cluster.keepsRecords = true
