@@ -352,6 +352,7 @@ extension RaftManager: RaftMessageSink {
     func receive(_ message: Message, for replica: Replica, hasBase: Bool = false) {
         guard message.to == replica.nodeID, !replica.isSuspect else { return }
         guard !replica.ignores(message) else { return }
+        if replica.keepsVoteForNewerCopy(message, at: ticks) { return }
         if let index = replica.entryContradicted(by: message) {
             guard replica.canBeOutvoted(by: message.from) else { return }
             LogLines.outvoted(replica, at: index, logger)

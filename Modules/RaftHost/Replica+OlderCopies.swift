@@ -2,11 +2,22 @@ public import Model
 import Raft
 import RaftLog
 
+/// A voter that has asked an older copy for its vote, and has more than that copy.
+struct NewerCopy {
+    let node: NodeID
+    /// Its last entry.
+    let end: (Term, LogIndex)
+    /// The tick of its last message.
+    var heardAt: UInt64
+}
+
 /// Replicas out of a backup have forgotten votes and entries, so their group may elect a leader
 /// that lacks what was committed. Raft itself never looks at committed entries again.
 extension Replica {
     /// So many ticks after the start an older copy leaves the election to a newer one: 5 s.
     private static let olderCopyTicks: UInt64 = 50
+    /// So long it does that while it hears a newer one, which may be unable to win: 5 min.
+    private static let olderCopyTicksMax: UInt64 = 3_000
 
     /// Notes that this replica may have forgotten terms up to this one: none is used again.
     public func skipTerms(through last: Term) {
@@ -16,6 +27,23 @@ extension Replica {
     /// Whether this replica does not stand for election yet, since another may have more.
     func awaitsNewerCopy(at tick: UInt64) -> Bool {
         tick < Self.olderCopyTicks && core.term < core.forgottenTerm && core.leader == .none
+    }
+
+    /// Notes the best candidate that this older copy hears; true for the pre-vote of a worse one.
+    ///
+    /// With slow disks an election takes many tries. Older copies must not win one of them.
+    func keepsVoteForNewerCopy(_ message: Message, at tick: UInt64) -> Bool {
+        guard core.forgottenTerm > 0, tick < Self.olderCopyTicksMax, lastTerm <= core.forgottenTerm
+        else { return false }
+        if let heard = newerCopy?.heardAt, tick > heard + Self.olderCopyTicks { newerCopy = nil }
+        if newerCopy?.node == message.from { newerCopy?.heardAt = tick }
+        guard message.type == .preVote, voters.contains(message.from) else { return false }
+        let end = (message.logTerm, message.index)
+        if let newerCopy, newerCopy.node != message.from, end < newerCopy.end { return true }
+        if end > (lastTerm, log.lastIndex) {
+            newerCopy = NewerCopy(node: message.from, end: end, heardAt: tick)
+        }
+        return false
     }
 
     /// An applied entry in whose place a leader has one of another term; nil if none shows.

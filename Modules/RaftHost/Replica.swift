@@ -117,6 +117,8 @@ public final class Replica {
     var fullMembers = FullMembers()
     /// The first entry of the last append that would have fitted the log, but not the disk.
     var refusedIndex: LogIndex = 0
+    /// Whom this replica, out of a backup, wants to see elected.
+    var newerCopy: NewerCopy?
 
     init(
         manager: RaftManager,

@@ -107,6 +107,19 @@ import Testing
         #expect(replica.leadership.leader == other)
     }
 
+    @Test(arguments: [true, false])
+    func `older copies wait for a newer one as long as they hear it`(stays: Bool) throws {
+        let cluster = try restored()
+        let newer = cluster.hosts[2]
+        cluster.loses = { $0.type == .voteResponse && $0.to == newer.node }
+        try cluster.start(newer)
+        #expect(!cluster.run(ticks: 200) { !cluster.leaders().isEmpty })
+        cluster.loses = { _ in false }
+        if !stays { cluster.kill(newer) }
+        try #require(cluster.run(ticks: 200) { !cluster.leaders().isEmpty })
+        #expect((cluster.leaders().first === newer) == stays)
+    }
+
     @Test func `a newer copy that is there is elected, in a term that nobody has used`() throws {
         let cluster = try restored()
         let newer = cluster.hosts[2]
