@@ -44,8 +44,9 @@ extension BrokerDaemon {
         }
         let broker = try await BrokerReference(joining: parts.map(\.broker))
         let transport = try await connect(parts, state)
+        var started = 0
         for part in parts {
-            do { try await start(part, directories, of: count) } catch {
+            do { started += try await start(part, directories, after: started, of: count) } catch {
                 throw await endOfStart(error, directories, state)
             }
         }
@@ -179,17 +180,18 @@ extension BrokerDaemon {
         return transport
     }
 
-    /// Starts the groups of one event loop, and its clock.
+    /// Starts the groups of one event loop, and its clock; returns how many groups it has.
     private func start(
         _ part: ShardParts,
         _ directories: BrokerDirectories,
+        after started: Int,
         of total: Int
-    ) async throws {
+    ) async throws -> Int {
         try await part.broker.eventLoop.submit { [self] in
             let (broker, manager) = (part.broker.value, part.manager.value)
             try broker.recover(part.logs.value) { [common] count in
-                guard count % 100 == 0 else { return }
-                common.progress.step("started \(count) of \(total) groups")
+                // Without this news systemd would end a long start.
+                common.progress.step("started \(started + count) of \(total) groups")
             }
             if part.shard.number == 0 {
                 manager.onTick { [self, unowned broker] count in
@@ -202,6 +204,7 @@ extension BrokerDaemon {
                 of: part.shard,
                 further: directories.further.map(\.disk)
             )
+            return part.logs.value.count
         }.get()
     }
 }

@@ -200,6 +200,9 @@ public final class Broker {
     }
 
     /// Starts the groups of this shard that were found on disk; asks nobody.
+    ///
+    /// - Parameter progress: gets the number of started groups: after each one, and now and then
+    ///   while a log is read.
     public func recover(_ logs: [GroupLog], progress: (Int) -> Void = { _ in }) throws {
         try shard.recover(logs, progress: progress)
     }

@@ -10,8 +10,14 @@ extension RaftManager {
     ///
     /// One whose log is damaged is there, but silent: that concerns no other group.
     ///
+    /// - Parameter progress: called for every hundredth entry that is read. One log alone can take
+    ///   longer than systemd waits without news.
     /// - Throws: `alreadyRunning`, or `storage` if the disk fails.
-    public func recover(_ log: GroupLog, stateMachine: any StateMachine) throws(RaftHostError) {
+    public func recover(
+        _ log: GroupLog,
+        stateMachine: any StateMachine,
+        progress: () -> Void = {}
+    ) throws(RaftHostError) {
         eventLoop.preconditionInEventLoop()
         guard table[log.identity.group] == nil else {
             throw .alreadyRunning(log.identity.group)
@@ -20,7 +26,7 @@ extension RaftManager {
             return runSilent(log, stateMachine, log.suspicion ?? "damaged")
         }
         do throws(RaftLogError) {
-            let replayed = try replay(log, into: stateMachine)
+            let replayed = try replay(log, into: stateMachine, progress: progress)
             let replica = run(log, stateMachine: stateMachine, applied: replayed.applied)
             for change in replayed.changes { replica.applyConfChange(change) }
             let known = replica.directory.knownDamage(of: log)
@@ -66,7 +72,8 @@ extension RaftManager {
     /// that others may have.
     private func replay(
         _ log: GroupLog,
-        into stateMachine: any StateMachine
+        into stateMachine: any StateMachine,
+        progress: () -> Void
     ) throws(RaftLogError) -> Replayed {
         let commit = log.initialState.0.commit
         var replayed = Replayed(applied: log.firstIndex - 1)
@@ -106,6 +113,7 @@ extension RaftManager {
                         )
                     }
                     stateMachine.recover(row, bytes)
+                    if row.index.rawValue % 100 == 0 { progress() }
                     last = row
                     // Had the state behind a command been saved, this would not be read.
                     if row.flags.contains(.endsSegment)

@@ -134,7 +134,7 @@ final class HostCluster {
         hosts = (1...count).map { Host(owner: $0) }
     }
 
-    func start(_ host: Host) throws {
+    func start(_ host: Host, progress: () -> Void = {}) throws {
         var random = TestRandom(state: UInt64(host.owner) &* 7919)
         var options = RaftHostOptions()
         options.snapshotEntries = snapshotEntries ?? options.snapshotEntries
@@ -185,7 +185,7 @@ final class HostCluster {
             machine.wantsPayloadAtRecovery = !readsHeadersOnly
             machine.endsOldSegments = endsOldSegments
             host.machines[log.identity.group] = machine
-            try manager.recover(log, stateMachine: machine)
+            try manager.recover(log, stateMachine: machine, progress: progress)
         }
     }
 

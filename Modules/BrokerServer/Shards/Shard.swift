@@ -194,7 +194,7 @@ extension Shard {
         for (place, log) in logs.enumerated() {
             let partition = makePartition(log.identity)
             do throws(RaftHostError) {
-                try manager.recover(log, stateMachine: partition)
+                try manager.recover(log, stateMachine: partition) { progress(place) }
             } catch {
                 throw UnreadableDirectory(id: log.directoryID, reason: error)
             }
