@@ -46,6 +46,20 @@ import Testing
         )
     }
 
+    @Test func `a transactional id can neither add lines nor push out the rest of its line`() {
+        let log = LogCapture()
+        let metadata = TransactionMetadata(
+            producer: ProducerIdentity(id: 7, epoch: 0),
+            timeoutMilliseconds: 1,
+            updated: 0
+        )
+        let id = "a\nb" + String(repeating: "x", count: 30_000)
+        BrokerLogLines.transactionTimedOut(id, metadata, log.logger)
+        let text = log.texts.joined()
+        #expect(text.hasPrefix(#"Aborted the transaction of "a\nbx"#))
+        #expect(text.utf8.count < 400)
+    }
+
     @Test func `they carry the fields that operators search by`() {
         let log = LogCapture()
         BrokerLogLines.received(start, log.logger)

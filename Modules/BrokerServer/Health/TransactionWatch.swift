@@ -135,7 +135,7 @@ extension Shard {
 extension BrokerLogLines {
     static func transactionHangs(_ found: HangingTransaction, _ logger: Logger) {
         let minutes = found.age.nanoseconds / 60_000_000_000
-        let name = found.transactionalID.map { " with the transactional.id \($0)" } ?? ""
+        let name = found.transactionalID.map { " with the transactional.id \(quoted($0))" } ?? ""
         logger.warning(
             """
             Readers of committed records of \(found.topic)-\(found.partition) wait at offset \

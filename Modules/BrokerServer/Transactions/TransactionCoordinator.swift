@@ -163,8 +163,8 @@ extension BrokerLogLines {
     ) {
         logger.notice(
             """
-            Aborted the transaction of \(id), producer \(metadata.producer.id): it was not ended \
-            within \(metadata.timeoutMilliseconds) ms
+            Aborted the transaction of \(quoted(id)), producer \(metadata.producer.id): it was not \
+            ended within \(metadata.timeoutMilliseconds) ms
             """
         )
     }
@@ -177,8 +177,9 @@ extension BrokerLogLines {
         logger.warning(
             """
             Partition \(ending.topic)-\(ending.partition) has not ended the transaction of \
-            \(ending.transactionalID), producer \(ending.marker.producerID), yet: \(error). It is \
-            asked again until it has; committed readers see nothing behind it before that
+            \(quoted(ending.transactionalID)), producer \(ending.marker.producerID), yet: \
+            \(error). It is asked again until it has; committed readers see nothing behind it \
+            before that
             """,
             metadata: [
                 "MARTLET_TOPIC": "\(ending.topic)", "MARTLET_PARTITION": "\(ending.partition)",
