@@ -157,9 +157,9 @@ extension ClassicGroup {
         ticket: WaitingRequestID,
         now: CoordinatorTime
     ) -> [ClassicGroupAction] {
-        guard let member = index(of: request.memberID), refusal(of: request) == nil else {
-            let answer = SyncAnswer(error: refusal(of: request) ?? .unknownMemberID)
-            actions.append(.answerSync(ticket, answer))
+        let error = refusal(of: request)
+        guard error == nil, let member = index(of: request.memberID) else {
+            actions.append(.answerSync(ticket, SyncAnswer(error: error ?? .unknownMemberID)))
             return drain()
         }
         switch state {

@@ -33,6 +33,9 @@ enum CoordinatorPhase: Equatable {
 }
 
 extension CoordinatorPartition {
+    /// About how large the batches of a saved state are.
+    static var savedBatchBytesMax: Int { 1 << 20 }
+
     /// Why nothing can be answered here at present; nil if everything can.
     var unavailable: KafkaError? {
         switch phase {

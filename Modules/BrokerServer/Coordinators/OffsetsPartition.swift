@@ -51,9 +51,6 @@ final class OffsetsPartition {
     /// Offsets on their way into the log, by group: a tombstone behind one would delete it.
     var committing: [String: [OffsetPlace: Int]] = [:]
 
-    /// About how large the batches of a saved state are.
-    private static let savedBatchBytesMax = 1 << 20
-
     struct OffsetPlace: Hashable {
         let topic: String
         let partition: Int32

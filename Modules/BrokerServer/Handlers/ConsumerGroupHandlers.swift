@@ -65,7 +65,7 @@ enum ConsumerGroupHandlers {
                 .transactionalIDAuthorizationFailed
             } else if !request.allows(.read, .group(body.groupId)) {
                 .groupAuthorizationFailed
-            } else if broker.metadata.featureLevel < FeatureLevel.transactions {
+            } else if !broker.servesTransactions {
                 TransactionRefusals.error
             } else {
                 nil

@@ -43,6 +43,11 @@ public struct ProducerBatch: Equatable, Sendable {
     /// The sequence number of the batch's last record; numbers wrap from 2^31-1 to 0.
     public var lastSequence: Int32 { Self.add(firstSequence, recordCount - 1) }
 
+    /// How far the first sequence number is ahead of another one; 2^30 or more if it is behind.
+    func distance(from sequence: Int32) -> Int64 {
+        (Int64(firstSequence) - Int64(sequence)) & 0x7fff_ffff
+    }
+
     static func add(_ sequence: Int32, _ count: Int32) -> Int32 {
         Int32(truncatingIfNeeded: (Int64(sequence) + Int64(count)) & 0x7fff_ffff)
     }
@@ -201,9 +206,7 @@ public struct ProducerState: Sendable {
         } else if batch.firstSequence != expected {
             guard !isInFlight, let known, known.index < lostIndex else { return .outOfOrder }
             // What is missing before it may be what was lost; what is older was here already.
-            let last = Int64(standing.lastSequence)
-            let ahead = (Int64(batch.firstSequence) - last) & 0x7fff_ffff
-            guard ahead < 1 << 30 else { return .outOfOrder }
+            guard batch.distance(from: standing.lastSequence) < 1 << 30 else { return .outOfOrder }
         }
         guard batch.kind == .transactional else {
             return standing.isOpen ? .outsideTransaction : .accept

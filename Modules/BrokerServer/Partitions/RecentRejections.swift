@@ -52,8 +52,7 @@ struct RecentRejections {
         guard let (known, deadline) = oldest[batch.producerID], now < deadline,
             known.epoch == batch.epoch
         else { return nil }
-        // Sequence numbers wrap.
-        let ahead = (Int64(batch.firstSequence) - Int64(known.firstSequence)) & 0x7fff_ffff
+        let ahead = batch.distance(from: known.firstSequence)
         return (1..<1 << 30).contains(ahead) ? known : nil
     }
 }

@@ -90,8 +90,6 @@ final class TransactionsPartition {
     private static let parkedPerIDMax = 100
     /// Ids that are forgotten at a time.
     private static let expiredMax = 1_000
-    /// About how large the batches of a saved state are.
-    private static let savedBatchBytesMax = 1 << 20
 
     /// A request, and the callers that wait for its answer.
     private struct Job {
