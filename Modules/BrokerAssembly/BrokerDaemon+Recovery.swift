@@ -70,7 +70,7 @@ extension BrokerDaemon {
             let (directories, logs, known) = try openDirectories(state)
             return (directories, NIOLoopBound(logs, eventLoop: loops[0]), known)
         }.get()
-        // Before anything is kept in a new one.
+        // A new data directory must be noted before any replica is put there.
         try await state.save(known)
         var logs = [first]
         for shard in shards.dropFirst() {

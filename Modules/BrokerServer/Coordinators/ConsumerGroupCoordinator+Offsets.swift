@@ -2,7 +2,7 @@ import KafkaProtocol
 import Model
 
 extension ConsumerGroupCoordinator {
-    /// Answers OffsetCommit, once what it may commit is committed.
+    /// Answers OffsetCommit, once the accepted offsets are committed to the log.
     ///
     /// A retention time of its own, as versions 2 to 4 have it, is ignored: the broker's counts.
     /// - Parameter transaction: the one that has to commit before the offsets count.

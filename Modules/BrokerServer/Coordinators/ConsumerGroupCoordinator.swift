@@ -24,7 +24,7 @@ final class ConsumerGroupCoordinator {
         var clock: () -> CoordinatorTime
         /// What makes long answers on another thread; without it all of them are made here.
         var background: BackgroundWork?
-        /// What the groups need whose partitions are assigned here.
+        /// What modern groups need.
         var modern = ModernGroupSurroundings()
     }
 

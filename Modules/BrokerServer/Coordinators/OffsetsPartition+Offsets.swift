@@ -8,7 +8,7 @@ struct OffsetToCommit: Equatable, Sendable {
     let partition: Int32
     let offset: CommittedOffset
 
-    /// The partition as groups name it that the coordinator assigns.
+    /// The partition as modern groups name it: by its topic's id.
     var groupPartition: GroupPartition? {
         offset.topic.map { GroupPartition(topic: $0.id, partition: partition) }
     }
@@ -194,7 +194,7 @@ extension OffsetsPartition {
         }
     }
 
-    /// Writes tombstones, but for offsets that are being committed, also by open transactions.
+    /// Writes tombstones; leaves out offsets that a commit or an open transaction is changing.
     func writeTombstones(_ records: [OffsetsRecord]) {
         let records = records.filter { record in
             guard case .offset(let group, let topic, let partition, _) = record else { return true }
@@ -216,7 +216,7 @@ extension OffsetsPartition {
             return completion(.groupIDNotFound)
         }
         guard state == .empty else { return completion(.nonEmptyGroup) }
-        // What is on its way into the log stands there before these.
+        // Offsets that are on their way into the log need tombstones, too.
         let late = (committing[id] ?? [:]).keys.map {
             OffsetsRecord.offset(group: id, topic: $0.topic, partition: $0.partition, nil)
         }

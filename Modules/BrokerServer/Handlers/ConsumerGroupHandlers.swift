@@ -227,7 +227,7 @@ enum ConsumerGroupHandlers {
                 response.groups += other.groups
                 if response.errorCode == 0 { response.errorCode = other.errorCode }
             }
-            // As in Kafka, who may see the cluster sees all groups.
+            // As in Kafka, a client that may see the cluster sees all groups.
             let access = request.access
             guard access.isLimited, !access.sees(.cluster) else {
                 return broker.longRequests.answer(

@@ -9,8 +9,8 @@ import Synchronization
 /// not known any more is told so, and begins another one.
 ///
 /// - Thread: the event loop of the connection.
-/// - Invariant: all sessions together hold a limited number of partitions. Who finds no room is
-///   answered without a session.
+/// - Invariant: all sessions together hold a limited number of partitions. A client that finds
+///   no room is answered without a session.
 final class FetchSession {
     typealias Wanted = FetchRequest.FetchTopic.FetchPartition
 
@@ -75,7 +75,7 @@ final class FetchSession {
     ) throws(KafkaError) -> FetchSession? {
         let connection = request.connection
         let known = connection.fetchSession
-        // 0 begins a session and -1 none; both end the one that is named.
+        // Epoch 0 asks for a new session, -1 for no session; both end the one that is named.
         if body.sessionEpoch == 0 || body.sessionEpoch == -1 {
             if body.sessionEpoch == 0 || known?.id == body.sessionId {
                 connection.fetchSession = nil
@@ -118,7 +118,7 @@ final class FetchSession {
                     entries[place].wanted = wanted
                     continue
                 }
-                // No topic has so long a name as a client may send, and nobody counts its memory.
+                // Only valid names are kept: others can be long, and their memory is not counted.
                 guard usesTopicIDs || known != nil || TopicName(topic.topic) != nil,
                     entries.count < Self.partitionsMax, takeRoom()
                 else { return false }

@@ -426,7 +426,7 @@ extension ProduceTable {
         response.recordErrors = records.map { record in
             var fault = PartResponse.BatchIndexAndErrorMessage()
             fault.batchIndex = record
-            // Where several have none, clients take the batch's message for each.
+            // If several records are named, clients show the batch's message for each.
             if records.count == 1 { fault.batchIndexErrorMessage = response.errorMessage }
             return fault
         }

@@ -67,12 +67,12 @@ final class SpreadFetch: WaitingFetch {
         self.items = items
         self.limits = limits
         for (place, item) in items.enumerated() {
-            // What nobody hosts is refused here.
+            // A partition that no shard hosts goes to this one, which answers with an error.
             let shard =
                 item.groupElsewhere.map { broker.others.map.shard(of: $0) } ?? broker.others.number
             var part = parts.firstIndex { $0.shard == shard } ?? parts.count
             if part == parts.count {
-                // This shard comes last: it may answer at once, and then all others are asked.
+                // This shard comes last: it may answer at once, so the others are asked first.
                 if shard != broker.others.number { part = 0 }
                 parts.insert(Part(shard: shard), at: part)
             }

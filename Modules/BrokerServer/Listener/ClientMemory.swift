@@ -15,8 +15,8 @@ import Synchronization
 /// holds. That comes on top, out of what is left for the heap's holes.
 ///
 /// Each event loop has one of these, for its connections. All count what is held together, and one
-/// connection of the broker is favored at a time. Who waits on another event loop than the one that
-/// gives memory back learns of it with the next tick.
+/// connection of the broker is favored at a time. When one event loop gives memory back,
+/// connections that wait on another one learn of it with the next tick.
 ///
 /// - Thread: the event loop of the connections.
 /// - Invariant: nobody waits for ever. What others hold ends with an answer, or with their

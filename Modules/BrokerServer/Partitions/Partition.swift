@@ -15,7 +15,7 @@ enum ProduceOutcome: Equatable {
     case appended(baseOffset: Int64)
     /// The same, and it was there already: its producer has sent it again.
     case duplicate(baseOffset: Int64)
-    /// It is not, or nobody knows.
+    /// The batch is not in the log, or nobody knows whether it is.
     case failed(KafkaError)
 }
 
@@ -109,7 +109,7 @@ public final class Partition {
     ///
     /// It lacks what a former leader has written and this one has committed.
     var proposedBytes: UInt64 = 0
-    /// What clients have asked to be forgotten and is on its way into the log.
+    /// A client's DeleteRecords that is on its way into the log.
     var trim: PendingTrim?
     private let producersMax: Int
     var recentRejections = RecentRejections()

@@ -132,7 +132,7 @@ public struct ProducerState: Sendable {
     private(set) var overlay: Deque<InFlight> = []
     /// The open and the aborted transactions, as far as they are committed.
     private(set) var transactions = TransactionHistory()
-    /// The last entry of which nobody knows any more whose batch it was.
+    /// The index of the last lost batch, whose producer is unknown; 0 if none is lost.
     private(set) var lostIndex: UInt64 = 0
     /// How many batches at the overlay's end are proposed and not appended.
     private var proposals = 0
@@ -205,7 +205,7 @@ public struct ProducerState: Sendable {
             guard isOldest() else { return .mayOvertake }
         } else if batch.firstSequence != expected {
             guard !isInFlight, let known, known.index < lostIndex else { return .outOfOrder }
-            // What is missing before it may be what was lost; what is older was here already.
+            // A lost batch may explain a gap, but not a sequence number that goes back.
             guard batch.distance(from: standing.lastSequence) < 1 << 30 else { return .outOfOrder }
         }
         guard batch.kind == .transactional else {

@@ -11,11 +11,11 @@ struct RecentRejections {
     /// How many producers are remembered; more than that are all forgotten.
     static let producersMax = 10_000
 
-    /// Of each producer the oldest batch that was rejected.
+    /// The oldest rejected batch of each producer.
     private var oldest: [Int64: (batch: ProducerBatch, deadline: NIODeadline)] = [:]
     private var lastNoted = NIODeadline.distantPast
 
-    /// Remembers a batch; if it follows one that is remembered, that one for longer.
+    /// Remembers a batch; if an earlier one is remembered, keeps that one longer instead.
     mutating func note(_ batch: ProducerBatch, at now: NIODeadline = .now()) {
         if oldest.count >= Self.producersMax { oldest.removeAll() }
         lastNoted = now

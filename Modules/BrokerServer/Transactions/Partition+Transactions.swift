@@ -190,7 +190,7 @@ extension Partition {
         case .askAgain(let question, let number): ask(question, number)
         case .settled(let question, let waiting):
             for one in waiting {
-                // Nobody has asked about another epoch.
+                // The answer holds for one epoch only; a batch of another has to be sent again.
                 one.enter(one.epoch == question.epoch ? error : .notEnoughReplicas)
             }
         }

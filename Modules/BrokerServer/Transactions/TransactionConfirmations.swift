@@ -25,7 +25,7 @@ struct TransactionConfirmations {
 
     private struct Pending {
         var question: Question
-        /// Tells the answer that counts from older ones.
+        /// The number of the newest question; answers to older ones are ignored.
         var number: UInt64
         var asked: NIODeadline
         var isVoid = false

@@ -20,7 +20,7 @@ enum TransactionRequest: Equatable, Sendable {
     /// One request that asks for the same as this one and another one behind it; nil if there is
     /// none.
     ///
-    /// A producer that begins to write to many partitions has one record for most of them.
+    /// So a producer that adds many partitions at once costs only a few records.
     func joined(with other: TransactionRequest) -> TransactionRequest? {
         guard case .add(let producer, let partitions, let version) = self,
             case .add(producer, let more, version) = other
@@ -102,7 +102,7 @@ enum TransactionRules {
                 : end(current, producer, commits, now)
         case .timeOut:
             guard current.state == .ongoing else { return .accept }
-            // Its client may go on with the new epoch, unless another one has come.
+            // Its client may go on with the new epoch, unless another client takes the id first.
             return .write(fenced(current, mayReturn: true, now), TransactionAnswer())
         }
     }

@@ -315,6 +315,6 @@ extension Dictionary where Value == Int {
 }
 
 extension Int32 {
-    /// The epoch after this one; the last one stays, and members still reach their targets.
+    /// The epoch after this one; it stops at `Int32.max`, where members still reach their targets.
     var nextEpoch: Int32 { self < .max ? self + 1 : self }
 }
