@@ -13,6 +13,7 @@ extension ClusterTests {
         @Test func `a mirror loses nothing when topics fail or change`() async throws {
             var (one, two) = (ClusterShape(), ClusterShape())
             (one.brokers, two.brokers, two.brokersLater) = (1, 2, 1)
+            one.brokerSettings["check_backs"] = "{shop: {command: [/bin/true]}}"
             try await TestCluster.run("failing-from", one) { old in
                 try await TestCluster.run("failing-to", two) { new in
                     let pair = Pair(old: old, new: new)
@@ -22,6 +23,7 @@ extension ClusterTests {
                     try await pair.forgetGroup()
                     try await pair.giveUpTopic()
                     try await pair.lackTopicAndGroup()
+                    try await pair.lackSetting()
                     await pair.source.close()
                     await pair.target.close()
                 }
@@ -116,6 +118,22 @@ private struct Pair {
         }
         let text = readFile(log)
         #expect(!text.contains("everything is copied") && text.contains("not copied: large"))
+    }
+
+    /// A setting that is refused here is lacking for as long as the topic there has it.
+    func lackSetting() async throws {
+        try await old.succeed("topic", "create halves --config martlet.half.check=shop")
+        var topics = topics("halves")
+        for _ in 0..<2 {
+            _ = try await topics.look()
+            #expect(topics.lacking == ["martlet.half.check of 'halves'"])
+        }
+        try await old.succeed("topic", "alter halves --reset martlet.half.check")
+        try await eventually("it is reset there") {
+            try await source.ownConfigs(ofTopics: ["halves"])["halves"] == [:]
+        }
+        _ = try await topics.look()
+        #expect(topics.lacking.isEmpty)
     }
 
     /// What is not copied makes the status 1, and records that were here before are told of.

@@ -28,12 +28,14 @@ extension ClusterClient {
     /// that would change the records are left out, too, while they are written.
     ///
     /// - Parameter isWritten: whether all records are there, so that the rest may follow.
+    /// - Returns: the settings that the cluster has refused.
+    @discardableResult
     public func adopt(
         _ settings: [String: String],
         for topic: TopicDescription,
         isWritten: Bool = false,
         tell: (String) -> Void
-    ) async throws(KafkaClientError) {
+    ) async throws(KafkaClientError) -> [String: String] {
         var changes: [(name: String, value: String)] = []
         for (name, value) in settings.sorted(by: { $0.key < $1.key }) {
             guard Self.settingsOfOriginals.contains(name) == isWritten else { continue }
@@ -46,13 +48,17 @@ extension ClusterClient {
         }
         guard !changes.isEmpty,
             let error = try await alter(topics: [topic.name], set: changes).first?.error
-        else { return }
-        if changes.count == 1 { return tell("\(changes[0].name)=\(changes[0].value): \(error)") }
+        else { return [:] }
+        var refused: [String: String] = [:]
         for change in changes {
-            if let error = try await alter(topics: [topic.name], set: [change]).first?.error {
-                tell("\(change.name)=\(change.value): \(error)")
-            }
+            let reason =
+                changes.count == 1
+                ? error : try await alter(topics: [topic.name], set: [change]).first?.error
+            guard let reason else { continue }
+            tell("\(change.name)=\(change.value): \(reason)")
+            refused[change.name] = change.value
         }
+        return refused
     }
 
     /// Describes topics that were just created, once clients are told of all their leaders.

@@ -45,9 +45,9 @@ struct Mirror: ToolCommand {
             the copy keeps them, and gets the new ones, too. A group that had not read the lost \
             ones there goes on behind them here as well.
 
-            A named topic that does not exist there is told of, and so are topics and offsets of \
-            groups that this cluster does not take. The rest is copied; with --exit the status is \
-            then 1.
+            A named topic that does not exist there is told of, and so are topics, settings and \
+            offsets of groups that this cluster does not take. The rest is copied; with --exit \
+            the status is then 1.
             """
     )
 

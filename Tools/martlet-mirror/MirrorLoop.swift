@@ -100,7 +100,7 @@ struct MirrorLoop {
         guard lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
     }
 
-    /// The topics and the offsets of groups that are wanted, and not copied now.
+    /// The topics, settings and offsets of groups that are wanted, and not copied now.
     private var lacking: [String] { topics.lacking + (groups?.lacking ?? []) }
 
     private var notCopied: String { "not copied: \(lacking.joined(separator: ", "))" }

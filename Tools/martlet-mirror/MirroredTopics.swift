@@ -30,9 +30,14 @@ struct MirroredTopics {
     private(set) var givenUp: Set<String> = []
     /// The topics that could not be read there or made here at the last look, and why.
     private var postponed: [String: String] = [:]
+    /// The settings there that were refused here, by the name of the topic.
+    private var refused: [String: [String: String]] = [:]
 
-    /// The topics that are not copied now, for whatever reason.
-    var lacking: [String] { givenUp.union(postponed.keys).sorted() }
+    /// The topics and settings that are not copied now, for whatever reason.
+    var lacking: [String] {
+        let settings = refused.flatMap { topic, all in all.keys.map { "\($0) of '\(topic)'" } }
+        return givenUp.union(postponed.keys).sorted() + settings.sorted()
+    }
 
     init(
         from source: ClusterClient,
@@ -84,6 +89,7 @@ struct MirroredTopics {
         let chosen = try await source.describe(topics: nil).topics.filter {
             choice.contains($0.name) && !$0.isInternal
         }
+        refused = refused.filter { name, _ in chosen.contains { $0.name == name } }
         let earlier = postponed
         postponed = [:]
         for name in choice.missing(among: chosen.map(\.name)) {
@@ -157,9 +163,11 @@ struct MirroredTopics {
             let (key, settings) = ("\(topic.name) \(topic.id)", there[topic.name] ?? [:])
             let earlier = settled[key] ?? [:]
             let changed = settings.filter { earlier[$0.key] != $0.value }
-            try await target.adopt(changed, for: topic) {
+            let new = try await target.adopt(changed, for: topic) {
                 Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
             }
+            let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
+            refused[topic.name] = await missing(old.merging(new) { $1 }, in: topic.name)
             for setting in ClusterClient.settingsToSetLater(among: changed) {
                 Terminal.say(
                     """
@@ -170,6 +178,16 @@ struct MirroredTopics {
             }
             let left = try await reset(earlier.filter { settings[$0.key] == nil }, of: topic.name)
             settled[key] = settings.merging(left) { own, _ in own }
+        }
+    }
+
+    /// Those of some settings that a topic here lacks, or nil; a person may have set them by hand.
+    private func missing(_ settings: [String: String], in topic: String) async -> [String: String]?
+    {
+        guard !settings.isEmpty else { return nil }
+        let here = (try? await target.configs(ofTopic: topic)) ?? []
+        return settings.filter { name, value in
+            !here.contains { $0.name == name && $0.value == value }
         }
     }
 
