@@ -163,11 +163,17 @@ extension ClusterClient {
         group.groupId = name
         group.topics = nil
         request.groups = [group]
-        let (response, _): (OffsetFetchResponse, Int32) = try await atCoordinator(
-            of: name,
-            .offsetFetch,
-            request
-        ) { $0.groups.first?.errorCode ?? $0.errorCode }
+        let response: OffsetFetchResponse
+        do throws(KafkaClientError) {
+            response = try await atCoordinator(of: name, .offsetFetch, request) {
+                (answer: OffsetFetchResponse) in answer.groups.first?.errorCode ?? answer.errorCode
+            }.0
+        } catch {
+            // Who asks for all groups, as a backup does, has to learn which one it was.
+            guard case .refused(.groupAuthorizationFailed, nil) = error else { throw error }
+            let message = "this user may not describe group '\(name)'"
+            throw .refused(.groupAuthorizationFailed, message: message)
+        }
         var offsets: [PartitionName: GroupOffset] = [:]
         for topic in response.topics {
             for partition in topic.partitions where partition.committedOffset >= 0 {

@@ -7,6 +7,7 @@ extension FakeConnection {
     func groupAnswer(
         _ api: ApiKey,
         _ version: Int16,
+        _ refusal: KafkaError,
         _ reader: inout KafkaReader
     ) throws -> any KafkaMessage {
         switch api {
@@ -15,7 +16,9 @@ extension FakeConnection {
         case .offsetCommit:
             return commit(try OffsetCommitRequest(reading: &reader, version: version))
         case .offsetFetch:
-            return fetch(try OffsetFetchRequest(reading: &reader, version: version), version)
+            var answer = fetch(try OffsetFetchRequest(reading: &reader, version: version), version)
+            for place in answer.groups.indices { answer.groups[place].errorCode = refusal.rawValue }
+            return answer
         case .offsetForLeaderEpoch:
             return epochEnds(try OffsetForLeaderEpochRequest(reading: &reader, version: version))
         case .listGroups:

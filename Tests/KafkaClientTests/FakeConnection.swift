@@ -141,7 +141,8 @@ final class FakeConnection: ChannelInboundHandler {
                 response.errorMessage = "there is no controller \(request.voterId)"
             }
             response.write(to: &writer, version: version)
-        default: try groupAnswer(api, version, &reader).write(to: &writer, version: version)
+        default:
+            try groupAnswer(api, version, refusal, &reader).write(to: &writer, version: version)
         }
         return true
     }

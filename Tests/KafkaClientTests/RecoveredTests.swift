@@ -113,6 +113,22 @@ import Testing
         }
     }
 
+    @Test func `a group that is listed and may not be described is named`() async throws {
+        try await Self.withLog(old: [], new: []) { broker, client in
+            await broker.with { state in
+                state.groups["secret"] = [Self.key: 1]
+                state.mischief = { api, _ in
+                    api == .offsetFetch ? .refuse(.groupAuthorizationFailed) : .none
+                }
+            }
+            let found = try await client.commitsAndEnds(of: [Self.name])
+            let message = "this user may not describe group 'secret'"
+            #expect(throws: KafkaClientError.refused(.groupAuthorizationFailed, message: message)) {
+                try found.commits.get()
+            }
+        }
+    }
+
     @Test func `no group is missing in a cluster that never had one`() async throws {
         try await Self.withLog(old: [], new: []) { broker, client in
             await broker.with { $0.leaders[Self.key] = -1 }
