@@ -224,6 +224,7 @@ public final class Broker {
         markers.tick(at: now)
         verifications.tick()
         shareOffsets.tick()
+        recordWriter.tick()
         clients.tick(ticks, at: now)
         longRequests.tick()
         recorder?.tick(at: now)

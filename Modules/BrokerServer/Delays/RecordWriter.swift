@@ -15,7 +15,16 @@ import RecordBatch
 /// letter without a key gets one.
 /// - Thread: the event loop of its shard.
 final class RecordWriter {
+    private struct Call {
+        let group: RaftGroupID
+        let leader: BrokerID
+        let completion: (KafkaError) -> Void
+    }
+
     private unowned let broker: Broker
+    /// The writes that other brokers have not answered yet, by their numbers.
+    private var calls: [Int: Call] = [:]
+    private var callCount = 0
 
     init(_ broker: Broker) { self.broker = broker }
 
@@ -55,6 +64,17 @@ final class RecordWriter {
         send(builder.build(), to: info.partitions[place].group, completion)
     }
 
+    /// Gives up the writes whose partitions have another leader by now; called ten times a second.
+    ///
+    /// A call to a machine that has gone takes much longer to fail than an election takes.
+    func tick() {
+        for (number, call) in calls {
+            guard let new = broker.leaders.leader(of: call.group)?.node.broker, new != call.leader
+            else { continue }
+            calls.removeValue(forKey: number)?.completion(.notLeaderOrFollower)
+        }
+    }
+
     /// A key that no other dead letter has; `martlet dead-letters retry` knows its beginning.
     private static func key(ofLetter record: Record) -> [UInt8] {
         let parts = [
@@ -80,7 +100,11 @@ final class RecordWriter {
                 completion($0)
             }
         }
-        broker.call(leader, WriteRecordsRequest(group: group, batch: batch)) { response in
+        callCount += 1
+        calls[callCount] = Call(group: group, leader: leader, completion: completion)
+        broker.call(leader, WriteRecordsRequest(group: group, batch: batch)) {
+            [weak self, callCount] response in
+            guard self?.calls.removeValue(forKey: callCount) != nil else { return }
             guard let response else { return completion(.networkException) }
             completion(KafkaError(rawValue: response.errorCode) ?? .unknownServerError)
         }

@@ -5,6 +5,7 @@ import Metadata
 import Model
 import NIOCore
 import NIOEmbedded
+import RecordBatch
 import Testing
 
 @testable import BrokerServer
@@ -113,6 +114,24 @@ import Testing
         #expect(stage.others.calls.last?.markers.map(\.producerID) == [3, 4])
         stage.others.calls[1].answer([0, 0])
         #expect(stage.told == [1, 2, 3, 4] && stage.others.calls.count == 2)
+        stage.manual.close()
+    }
+
+    @Test func `dead letters do not wait for a silent broker when another one leads`() throws {
+        let stage = try Stage(farOn: [2, 3])
+        let writer = stage.manual.broker.recordWriter
+        var results: [KafkaError] = []
+        writer.write(records: [Record(key: nil, value: [1])], to: "far", spread: 0) {
+            results.append($0)
+        }
+        writer.tick()
+        try #require(stage.others.calls.map(\.target.id) == [2])
+        #expect(results.isEmpty)
+        try stage.lead(by: 3, term: 4)
+        writer.tick()
+        #expect(results == [.notLeaderOrFollower])
+        stage.others.calls[0].answer(nil)
+        #expect(results.count == 1, "the late end of the call is not told")
         stage.manual.close()
     }
 
