@@ -10,4 +10,10 @@ import ToolSupport
         ])
         #expect(named == ["martlet.delay.enable", "message.timestamp.type=LogAppendTime"])
     }
+
+    @Test func `a copy with a chosen number of replicas does not gain more by itself`() {
+        let own = ["martlet.replication.factor": "auto", "retention.ms": "5"]
+        #expect(ClusterClient.settings(own, forReplicationFactor: 1) == ["retention.ms": "5"])
+        #expect(ClusterClient.settings(own, forReplicationFactor: nil) == own)
+    }
 }

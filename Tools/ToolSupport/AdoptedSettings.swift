@@ -22,6 +22,16 @@ extension ClusterClient {
         }.sorted()
     }
 
+    /// The settings for a copy whose number of replicas a person may have chosen.
+    ///
+    /// With `martlet.replication.factor=auto` of the original, it would not keep that number.
+    public static func settings(
+        _ settings: [String: String],
+        forReplicationFactor chosen: Int16?
+    ) -> [String: String] {
+        settings.filter { chosen == nil || $0.key != "martlet.replication.factor" }
+    }
+
     /// Gives a copy of a topic what is configured for the original.
     ///
     /// What this cluster does not take is left out; `tell` learns which setting, and why. Settings

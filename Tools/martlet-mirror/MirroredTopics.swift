@@ -159,6 +159,7 @@ struct MirroredTopics {
     {
         guard !topics.isEmpty else { return }
         let there = try await source.ownConfigs(ofTopics: topics.map(\.name))
+            .mapValues { ClusterClient.settings($0, forReplicationFactor: replicationFactor) }
         for topic in topics {
             let (key, settings) = ("\(topic.name) \(topic.id)", there[topic.name] ?? [:])
             let earlier = settled[key] ?? [:]

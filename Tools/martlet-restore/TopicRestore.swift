@@ -90,7 +90,8 @@ final class TopicRestore: Sendable {
             configs: lifted
         )
         if let error = try await client.create(topics: [new]).first?.error { throw error }
-        let others = topic.settings.filter { one in !lifted.contains { $0.name == one.key } }
+        let others = ClusterClient.settings(topic.settings, forReplicationFactor: replicationFactor)
+            .filter { one in !lifted.contains { $0.name == one.key } }
         try await adopt(others, isWritten: false)
     }
 
