@@ -39,6 +39,31 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a plan says that it leaves out partitions that are getting copies`()
+            async throws
+        {
+            try await TestCluster.run("left-out") { cluster in
+                let remark = "were left out: run this again later\n"
+                try await cluster.succeed("topic", "create one --replication-factor 1")
+                try await cluster.succeed("cluster", "reassign one --to 1")
+                let calm = try await cluster.succeed("cluster", "balance --dry-run")
+                #expect(calm == "the cluster is balanced\n")
+                // A move to a broker that is away does not end.
+                #expect(try await cluster.broker(3).stop() == .status(0))
+                try await cluster.succeed("cluster", "reassign one --to 1,3 --no-wait")
+                try await eventually("an empty plan says it") {
+                    let text = try await cluster.succeed("cluster", "balance --dry-run")
+                    return text.hasSuffix(remark) && !text.contains("to move")
+                }
+                try await cluster.succeed("topic", "create b --partitions 4 --replication-factor 1")
+                try await cluster.succeed("cluster", "reassign b --to 1")
+                try await eventually("a plan with moves says it") {
+                    let text = try await cluster.succeed("cluster", "balance --dry-run")
+                    return text.hasSuffix(remark) && text.contains("to move")
+                }
+            }
+        }
+
         @Test func `a new broker gets its share, and a decommissioned one goes, under load`()
             async throws
         {
