@@ -154,7 +154,11 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         routes: (any ConsoleRoutes)? = nil,
         _ health: @escaping @Sendable () -> HealthReport
     ) -> DaemonService {
-        let console = ConsoleServer(group: group, routes: routes) { [certificates] in
+        var limits = ConsoleServer.Limits()
+        // The log must still be able to open its files.
+        limits.connectionsMax = min(limits.connectionsMax, ProcessLimits.openFilesMax() / 16)
+        let console = ConsoleServer(group: group, limits: limits, routes: routes) {
+            [certificates] in
             var report = health()
             if let days = certificates.daysLeft {
                 report.fields.append(("certificate_days_left", .number(days)))
@@ -187,6 +191,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
                 let address = settings.peerListener
                 let requests = try await requests(try PeerAccess(settings.peers))
                 var options = ListenerOptions()
+                options.fit(openFiles: ProcessLimits.openFilesMax())
                 options.insecurePeers = settings.peers.insecurePeers
                 options.tls = peerTLS
                 let server = InterBrokerListener(

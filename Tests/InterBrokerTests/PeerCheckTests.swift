@@ -213,6 +213,14 @@ import Testing
         }
     }
 
+    @Test func `connections get only a quarter of few file descriptors`() {
+        var options = ListenerOptions()
+        options.fit(openFiles: 65_536)
+        #expect(options.connectionsMax == 1_024 && options.limitRemark.isEmpty)
+        options.fit(openFiles: 128)
+        #expect(options.connectionsMax == 32 && options.limitRemark.contains("LimitNOFILE="))
+    }
+
     @Test func `one address has only half of the connections that wait for an event loop`() {
         var arriving = ArrivingConnections()
         let (greedy, modest) = (IPAddressBits(high: 1, low: 1), IPAddressBits(high: 1, low: 2))

@@ -336,7 +336,8 @@ final class ListenerShared: Sendable {
         let key = ObjectIdentifier(channel)
         let limit = options.connectionsMax
         let address = channel.remoteAddress
-        let tooMany = PeerRefusal(.tooManyConnections, "more than \(limit) connections")
+        let reason = "more than \(limit) connections\(options.limitRemark)"
+        let tooMany = PeerRefusal(.tooManyConnections, reason)
         // Under one lock, so that a change of the list applies to every connection.
         let (refusal, oldest) = state.withLock { state -> (PeerRefusal?, (any Channel)?) in
             guard state.allowList.allows(address) else { return (.notAllowed, nil) }

@@ -12,6 +12,8 @@ public struct ListenerOptions: Sendable {
     ///
     /// A further one takes the place of the oldest one of the address that has the most.
     public var connectionsMax = 1024
+    /// What a refusal adds to say why `connectionsMax` is lower than usual.
+    private(set) var limitRemark = ""
     /// For how many Raft streams there is room beside those; 1,024.
     var streamsMax = 1024
     /// How many requests of one connection may wait before the connection is not read; 16.
@@ -39,6 +41,15 @@ public struct ListenerOptions: Sendable {
 
     /// Options with default values.
     public init() {}
+
+    /// Lowers ``connectionsMax`` to a quarter of the files that the process may have open.
+    ///
+    /// A daemon ends if its log cannot open a file.
+    public mutating func fit(openFiles: Int) {
+        guard openFiles / 4 < connectionsMax else { return }
+        connectionsMax = openFiles / 4
+        limitRemark = ": the process may have \(openFiles) files open (LimitNOFILE= of the unit)"
+    }
 
     /// Whether the listener may be reached from other machines.
     var servesOthers: Bool { insecurePeers || tls?.isOptional == false }
