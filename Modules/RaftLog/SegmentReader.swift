@@ -200,18 +200,18 @@ struct SegmentReader {
         search: while index <= span.last {
             for row in try rows(from: index, count: Self.rowsAtOnce, in: span) {
                 index = row.index + 1
+                // Even if it reaches beyond `below`: no bytes would mean that there are no records.
+                if chosen.isEmpty, row.flags.contains(.lost) { throw lost(row, in: span) }
                 guard row.isBatch else { continue }
                 let size = row.logEnd - first.position
                 guard row.nextOffset <= below, chosen.isEmpty || size <= UInt64(maxBytes),
-                    chosen.isEmpty || !row.flags.contains(.lost)
+                    !row.flags.contains(.lost)
                 else { break search }
                 chosen.append(row)
-                if row.flags.contains(.lost) { break search }
             }
         }
         guard let next = chosen.first, let last = chosen.last else { return ByteBuffer() }
         let source = source(span, "log")
-        if next.flags.contains(.lost) { throw lost(next, in: span) }
         let count = Int(last.logEnd - next.position)
         var buffer = ByteBufferAllocator().buffer(capacity: count)
         do throws(RaftLogError) {

@@ -377,6 +377,14 @@ import Testing
         }
     }
 
+    @Test func `a base that cannot be read does not say that a part of it is empty`() throws {
+        let harness = try Source().harness
+        for path in harness.files.paths where path.contains(".base/") {
+            harness.files.breakSector(of: path, at: 0)
+        }
+        #expect(throws: RaftLogError.self) { try Self.piece(of: harness, from: 2, below: 4) }
+    }
+
     @Test func `a base of which not all keys were learnt is copied as a whole`() throws {
         let source = try Source(keysMax: 3)
         let target = try Harness()
