@@ -36,7 +36,6 @@ extension SegmentReader {
             return view.spans.reduce(0) { $0 + $1.bytes }
         }
         let (next, span) = try row(holding: offset)
-        guard !next.flags.contains(.lost) else { throw lost(next, in: span) }
         return view.spans.prefix { $0.first < span.first }.reduce(next.position) { $0 &+ $1.bytes }
     }
 }

@@ -159,10 +159,26 @@ struct SegmentReader {
     }
 
     /// The first entry whose records end after `offset`.
+    ///
+    /// - Throws: `entryDamaged` if its row is lost.
     func row(holding offset: Offset) throws(RaftLogError) -> (EntryRow, GroupView.Span) {
         guard let span = view.span(holding: offset) else { throw .outOfRange }
-        let row = try rows(from: index(endingAfter: offset, in: span), count: 1, in: span)[0]
-        guard row.nextOffset > offset else { throw .outOfRange }
+        func known(_ index: LogIndex) throws(RaftLogError) -> EntryRow {
+            let row = try rows(from: index, count: 1, in: span)[0]
+            guard !row.flags.contains(.lost) else { throw lost(row, in: span) }
+            return row
+        }
+        var row = try known(index(endingAfter: offset, in: span))
+        // Rows that could not be read for a moment may have misled the search.
+        while row.nextOffset <= offset {
+            guard row.index < span.last else { throw .outOfRange }
+            row = try known(row.index + 1)
+        }
+        while row.baseOffset > offset, row.index > span.first {
+            let before = try known(row.index - 1)
+            guard before.nextOffset > offset else { break }
+            row = before
+        }
         return (row, span)
     }
 

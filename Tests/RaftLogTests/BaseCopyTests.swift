@@ -385,6 +385,19 @@ import Testing
         #expect(throws: RaftLogError.self) { try Self.piece(of: harness, from: 2, below: 4) }
     }
 
+    @Test(arguments: [0, 1, 2, 4], [2, 5, 10, 20, 40, 80])
+    func `reads that fail for a moment skip no records`(skip: Int, failures: Int) throws {
+        let source = try Source()
+        let whole = try source.piece(from: 2).bytes
+        for _ in 0..<failures { source.harness.files.failRead(path: ".base/", skip: skip) }
+        do {
+            let bytes = try source.piece(from: 2).bytes
+            #expect(!bytes.isEmpty && whole.starts(with: bytes))
+        } catch let error as RaftLogError {
+            #expect(error != .outOfRange)
+        }
+    }
+
     @Test func `a base of which not all keys were learnt is copied as a whole`() throws {
         let source = try Source(keysMax: 3)
         let target = try Harness()
