@@ -380,7 +380,8 @@ extension SegmentReader {
     /// Whole batches among the entries from `index` on, of one segment and of about `maxBytes`
     /// together, and the entry behind them.
     ///
-    /// - Parameter keepsDamaged: whether those that cannot be read are given as they are.
+    /// - Parameter keepsDamaged: whether damaged ones are given as they are. Never if the disk
+    ///   refuses to read them: that may pass, and then they are whole.
     /// - Throws: `entryDamaged` for one that cannot be read.
     func wholeBatches(
         from index: LogIndex,
@@ -392,6 +393,9 @@ extension SegmentReader {
         var (chosen, size, next): ([EntryRow], Int, LogIndex) = ([], 0, index)
         let count = min(1024, Int(clamping: last - index + 1))
         for row in try rows(from: index, count: count, in: span) {
+            if row.flags.contains(.lost), !isLostForEver(row, in: span) {
+                throw lost(row, in: span)
+            }
             if row.isBatch {
                 size += row.length
                 guard chosen.isEmpty || size <= maxBytes else { break }
@@ -420,19 +424,40 @@ extension SegmentReader {
                 let bytes = try payload(of: row, in: span).copyBytes()
                 batches.append(StoredBatch(row: row, bytes: bytes))
             } catch {
-                guard keepsDamaged, case .entryDamaged = error else { throw error }
-                let bytes = damagedBytes(of: row, in: span)
+                guard keepsDamaged, case .entryDamaged = error,
+                    let bytes = damagedBytes(of: row, in: span)
+                else { throw error }
                 batches.append(StoredBatch(row: row, bytes: bytes, isDamaged: true))
             }
         }
         return (batches, next)
     }
 
-    /// What there is of a batch that cannot be read; zeros in the place of the rest.
-    private func damagedBytes(of row: EntryRow, in span: GroupView.Span) -> [UInt8] {
-        let count = max(row.length, BatchPayload.bytesMin)
-        let found = try? source(span, "log").open().read(row.length, at: row.position)
-        return (found ?? []) + [UInt8](repeating: 0, count: count - (found?.count ?? 0))
+    /// Whether the disk gives what it has in the place of a row, and that is of no use.
+    private func isLostForEver(_ row: EntryRow, in span: GroupView.Span) -> Bool {
+        let place = SegmentPath.rowPosition(row.index, first: span.first)
+        guard let bytes = padded(source(span, "entries"), EntryRow.diskBytes, at: place) else {
+            return false
+        }
+        let found = bytes.withUnsafeBytes {
+            EntryRow(verifying: $0, group: view.identity.group, index: row.index)
+        }
+        return found?.flags.contains(.lost) ?? true
+    }
+
+    /// What there is of a damaged batch; nil if the disk refuses to read it.
+    private func damagedBytes(of row: EntryRow, in span: GroupView.Span) -> [UInt8]? {
+        let filling = [UInt8](repeating: 0, count: max(0, BatchPayload.bytesMin - row.length))
+        return padded(source(span, "log"), row.length, at: row.position).map { $0 + filling }
+    }
+
+    /// Bytes of a file, with zeros for those that it lacks; nil if the disk refuses to read them.
+    private func padded(_ source: Source, _ count: Int, at position: UInt64) -> [UInt8]? {
+        var found: [UInt8] = []
+        do throws(DiskError) { found = try source.open().read(count, at: position) } catch {
+            guard error.isMissing else { return nil }
+        }
+        return found + [UInt8](repeating: 0, count: count - found.count)
     }
 }
 

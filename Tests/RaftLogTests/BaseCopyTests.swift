@@ -398,6 +398,18 @@ import Testing
         }
     }
 
+    @Test(arguments: [".log", ".entries"])
+    func `the only copy is not cleaned while the disk refuses to read it`(ending: String) throws {
+        let harness = try Source().harness
+        try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
+        let path = try #require(
+            harness.files.paths.last { $0.contains(".base/") && $0.hasSuffix(ending) }
+        )
+        harness.files.breakSector(of: path, at: 0)
+        #expect(throws: RaftLogError.self) { try harness.clean(NewestOfKeys()) }
+        #expect(harness.files.paths.contains(path))
+    }
+
     @Test func `a base of which not all keys were learnt is copied as a whole`() throws {
         let source = try Source(keysMax: 3)
         let target = try Harness()
