@@ -117,6 +117,8 @@ final class PendingDeleteRecords {
         guard missing > 0 else { return answer() }
         let time = TimeAmount.milliseconds(Int64(max(0, min(body.timeoutMs, Self.timeoutMax))))
         deadline = broker.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+            // A task that is due in this turn of the loop runs even if it was cancelled.
+            guard missing > 0 else { return }
             missing = 0
             answer()
         }

@@ -106,6 +106,29 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a deletion whose time ends as the shards answer is answered once`() async throws {
+        let broker = try await start()
+        try await broker.createTopic("t", partitions: 3)
+        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
+        topic.name = "t"
+        for number in 0..<3 as Range<Int32> {
+            var partition = DeleteRecordsRequest.DeleteRecordsTopic.DeleteRecordsPartition()
+            partition.partitionIndex = number
+            topic.partitions.append(partition)
+        }
+        var request = DeleteRecordsRequest()
+        request.topics = [topic]
+        request.timeoutMs = 0
+        let client = try await broker.client()
+        // Only now and then do both fall into one turn of the loop.
+        for _ in 0..<300 {
+            let told = try await client.call(.deleteRecords, 2, request, DeleteRecordsResponse.self)
+            #expect(told.topics.first?.partitions.count == 3)
+        }
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test func `what no shard hosts is refused, and the rest is served`() async throws {
         let broker = try await start()
         try await broker.createTopic("t", partitions: 2)
