@@ -287,7 +287,8 @@ extension SegmentReader {
         }
         var row = known
         if row == nil { row = try stored(from: index - 1, count: 1, in: span)[0] }
-        guard let row else { return .unknown }
+        // It was whole a moment ago. To know nothing here would silence the whole replica.
+        guard let row else { return .damaged(index - 1) }
         // The row of a payload in the side file does not say where the batches end; an earlier row
         // does.
         var last = row

@@ -394,7 +394,7 @@ import Testing
             let bytes = try source.piece(from: 2).bytes
             #expect(!bytes.isEmpty && whole.starts(with: bytes))
         } catch let error as RaftLogError {
-            #expect(error != .outOfRange)
+            #expect(error != .outOfRange && !"\(error)".contains("the row of entry"))
         }
     }
 
