@@ -268,7 +268,7 @@ extension LogDirectory {
     /// Reads batches for a replica that copies what is before a place.
     ///
     /// - Parameters:
-    ///   - skipsDamaged: whether to leave out what cannot be read, because no other replica has it.
+    ///   - skipsDamaged: whether to leave out what is damaged, because no other replica has it.
     ///   - completion: called on the reader's thread.
     public func readForCopy(
         _ group: RaftGroupID,
@@ -301,6 +301,8 @@ extension LogDirectory {
                     switch error {
                     case .entryDamaged(let entry) where skipsDamaged && entry.nextOffset > from,
                         .baseDamaged(let entry) where skipsDamaged && entry.nextOffset > from:
+                        // What the disk refuses to read may be whole.
+                        guard !entry.reason.hasPrefix("read") else { throw error }
                         (from, lost) = (entry.nextOffset, entry)
                     default: throw error
                     }

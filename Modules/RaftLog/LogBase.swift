@@ -434,7 +434,7 @@ extension SegmentReader {
     }
 
     /// Whether the disk gives what it has in the place of a row, and that is of no use.
-    private func isLostForEver(_ row: EntryRow, in span: GroupView.Span) -> Bool {
+    func isLostForEver(_ row: EntryRow, in span: GroupView.Span) -> Bool {
         let place = SegmentPath.rowPosition(row.index, first: span.first)
         guard let bytes = padded(source(span, "entries"), EntryRow.diskBytes, at: place) else {
             return false

@@ -15,7 +15,7 @@ public struct DamagedEntry: Equatable, Sendable {
     public let nextOffset: Offset
     /// The file that should hold it.
     public let path: String
-    /// What is wrong.
+    /// What is wrong; begins with "read" if the disk has refused a read, which may pass.
     public let reason: String
 
     init(_ row: EntryRow, from first: LogIndex? = nil, path: String, reason: String) {

@@ -44,7 +44,8 @@ import Testing
     static func piece(
         of harness: Harness,
         from offset: Offset,
-        below end: Offset
+        below end: Offset,
+        skipsDamaged: Bool = false
     ) throws -> CopiedBatches {
         let done = Box<Result<CopiedBatches, RaftLogError>>()
         harness.directory.readForCopy(
@@ -52,7 +53,7 @@ import Testing
             from: offset,
             below: end,
             maxBytes: 300,
-            skipsDamaged: false
+            skipsDamaged: skipsDamaged
         ) { done.set($0) }
         harness.run()
         return try #require(done.value).get()
@@ -383,6 +384,9 @@ import Testing
             harness.files.breakSector(of: path, at: 0)
         }
         #expect(throws: RaftLogError.self) { try Self.piece(of: harness, from: 2, below: 4) }
+        #expect(throws: RaftLogError.self) {
+            try Self.piece(of: harness, from: 2, below: 4, skipsDamaged: true)
+        }
     }
 
     @Test(arguments: [0, 1, 2, 4], [2, 5, 10, 20, 40, 80])
