@@ -150,7 +150,9 @@ final class DueMessageWriter {
         // With one copy nobody can repair it.
         let isOnlyCopy = leader.partition.replica?.isOnlyCopy == true
         let lost = unread.filter {
-            if case .entryDamaged = $0.error { isOnlyCopy } else { false }
+            guard isOnlyCopy, case .entryDamaged(let entry) = $0.error else { return false }
+            // What the disk refuses to read may be whole.
+            return !entry.reason.hasPrefix("read")
         }.map(\.id)
         service.tellOfUnread(unread.count, lost: lost.count, in: leader.partition, first.error)
         let (ids, later) = (unread.map(\.id), service.now() + 1_000)

@@ -217,6 +217,8 @@ import Testing
         broker = try await TestBroker.start(after: broker)
         await broker.waitForLeaders(of: "t")
         client = try await broker.client()
+        // Nor do reads that fail for a moment cost the message.
+        for _ in 0..<4 { broker.files.failRead(path: ".side") }
         try await skipTime(at: broker)
         #expect(try await read(1, from: 2, client).map(\.value) == ["kept"])
         try await broker.stop()
