@@ -97,11 +97,27 @@ extension Recovery {
             do throws(RaftLogError) {
                 return try segment(after: before, last: last, folded, path)
             } catch {
-                guard case .damaged = error, !folded.isSoleVoter, let first = next.popFirst()
-                else { throw error }
+                guard case .damaged = error, let first = next.popFirst() else { throw error }
+                try requireReadableRow(of: last, after: before, path)
+                guard !folded.isSoleVoter else { throw error }
                 try cutRows(after: before, from: first, path)
             }
         }
+    }
+
+    /// Ends the start if the disk refuses to read a row.
+    ///
+    /// That may pass, while segments that are given up never come back.
+    private func requireReadableRow(
+        of index: LogIndex,
+        after before: LogPoint,
+        _ path: String
+    ) throws(RaftLogError) {
+        let rows = SegmentPath.of(path, before.index + 1, "entries")
+        let position = SegmentPath.rowPosition(index, first: before.index + 1)
+        do throws(DiskError) {
+            _ = try files.open(rows, .read).read(EntryRow.diskBytes, at: position)
+        } catch { if error.isUnreadable { throw .disk(error) } }
     }
 
     /// Cuts what a segment's file of rows holds behind its last entry.
@@ -155,7 +171,14 @@ extension Recovery {
             reader.view.written = end
             try mendEnd(of: span, reader)
         }
-        let row = try reader.row(at: last)
+        let row: EntryRow
+        if let stored {
+            // Nothing may depend on another read of it, which could fail.
+            row = stored
+            reader.view.written = LogPoint(after: stored)
+        } else {
+            row = try reader.row(at: last)
+        }
         var (logEnd, index) = (row.logEnd, row.index)
         var probe = row
         // The row of a payload in the side file does not say where the batches end; an earlier row

@@ -111,6 +111,22 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true])
+    func `a start gives up no segments that the disk refuses to read`(isAlone: Bool) throws {
+        let harness = try CleaningTests.fill(isAlone: isAlone)
+        try harness.close()
+        for skip in 0..<8 {
+            let copy = harness.files.copy()
+            copy.failRead(path: ".entries", skip: skip)
+            let again = try Harness(copy)
+            #expect(again.groups[1001]?.isSuspect == false, "read \(skip)")
+        }
+        for path in harness.files.paths where path.contains("/partitions/") {
+            harness.files.breakSector(of: path, at: 0)
+        }
+        #expect(throws: RaftLogError.self) { _ = try Harness(harness.files) }
+    }
+
     @Test func `a bad sector where nothing was written hinders nobody`() throws {
         let (harness, log) = try harnessWithOldFiles()
         let seen = try SeenGroup(reading: log, harness)
