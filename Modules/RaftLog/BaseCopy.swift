@@ -301,8 +301,7 @@ extension LogDirectory {
                     switch error {
                     case .entryDamaged(let entry) where skipsDamaged && entry.nextOffset > from,
                         .baseDamaged(let entry) where skipsDamaged && entry.nextOffset > from:
-                        // What the disk refuses to read may be whole.
-                        guard !entry.reason.hasPrefix("read") else { throw error }
+                        guard !entry.mayBeWhole else { throw error }
                         (from, lost) = (entry.nextOffset, entry)
                     default: throw error
                     }

@@ -15,8 +15,11 @@ public struct DamagedEntry: Equatable, Sendable {
     public let nextOffset: Offset
     /// The file that should hold it.
     public let path: String
-    /// What is wrong; begins with "read" if the disk has refused a read, which may pass.
+    /// What is wrong; begins with "read" if the disk has refused a read.
     public let reason: String
+
+    /// Whether the disk has only refused to read it, which may pass: it must not be given up.
+    public var mayBeWhole: Bool { reason.hasPrefix("read") }
 
     init(_ row: EntryRow, from first: LogIndex? = nil, path: String, reason: String) {
         index = first ?? row.index

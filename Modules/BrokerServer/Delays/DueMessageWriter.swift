@@ -151,8 +151,7 @@ final class DueMessageWriter {
         let isOnlyCopy = leader.partition.replica?.isOnlyCopy == true
         let lost = unread.filter {
             guard isOnlyCopy, case .entryDamaged(let entry) = $0.error else { return false }
-            // What the disk refuses to read may be whole.
-            return !entry.reason.hasPrefix("read")
+            return !entry.mayBeWhole
         }.map(\.id)
         service.tellOfUnread(unread.count, lost: lost.count, in: leader.partition, first.error)
         let (ids, later) = (unread.map(\.id), service.now() + 1_000)
