@@ -171,14 +171,9 @@ extension Recovery {
             reader.view.written = end
             try mendEnd(of: span, reader)
         }
-        let row: EntryRow
-        if let stored {
-            // Nothing may depend on another read of it, which could fail.
-            row = stored
-            reader.view.written = LogPoint(after: stored)
-        } else {
-            row = try reader.row(at: last)
-        }
+        // Nothing may depend on another read of a whole row, which could fail.
+        if let stored { reader.view.written = LogPoint(after: stored) }
+        let row = if let stored { stored } else { try reader.row(at: last) }
         var (logEnd, index) = (row.logEnd, row.index)
         var probe = row
         // The row of a payload in the side file does not say where the batches end; an earlier row
