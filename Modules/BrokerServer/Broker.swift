@@ -211,6 +211,8 @@ public final class Broker {
     /// consumer groups, reassignments, idle connections.
     public func startTicking() {
         shard.awaitLeaders()
+        // The metadata here may be old, and other brokers may know better.
+        if controllers?.standing != .led { manager.askForRemovals() }
         manager.onTick { [weak self] ticks in self?.tick(ticks) }
         manager.startScrubbing(every: options.scrubPeriod)
     }

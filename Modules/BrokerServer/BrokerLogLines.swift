@@ -92,7 +92,7 @@ enum BrokerLogLines {
         )
     }
 
-    private static func fields(
+    static func fields(
         _ group: RaftGroupID,
         _ topic: String,
         _ partition: PartitionID,

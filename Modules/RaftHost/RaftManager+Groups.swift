@@ -347,10 +347,15 @@ extension RaftManager: RaftMessageSink {
                 receiveFullDisk(received)
                 continue
             }
-            guard let replica = table[received.group], isSame(received, as: replica) else {
+            if RemovalMessage.isOne(received.message) {
+                receiveRemoval(received)
                 continue
             }
-            receive(received.message, for: replica)
+            guard let replica = table[received.group] else {
+                drop(received.message, of: received.group)
+                continue
+            }
+            if isSame(received, as: replica) { receive(received.message, for: replica) }
         }
     }
 
@@ -358,8 +363,9 @@ extension RaftManager: RaftMessageSink {
     ///
     /// - Parameter hasBase: whether the records before a snapshot are here.
     func receive(_ message: Message, for replica: Replica, hasBase: Bool = false) {
-        guard message.to == replica.nodeID, !replica.isSuspect else { return }
-        guard !replica.ignores(message) else { return }
+        guard message.to == replica.nodeID, !replica.isSuspect, !replica.ignores(message) else {
+            return drop(message, of: replica.id)
+        }
         if replica.keepsVoteForNewerCopy(message, at: ticks) { return }
         if let index = replica.entryContradicted(by: message) {
             guard replica.canBeOutvoted(by: message.from) else { return }

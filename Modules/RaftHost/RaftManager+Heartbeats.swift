@@ -124,8 +124,11 @@ extension RaftManager {
         var answers = HeartbeatAnswers(number: round.number)
         var hint = 0
         for (number, beat) in round.beats.enumerated() {
-            guard shard.owns(beat.group), let place = table.place(of: beat.group, near: hint)
-            else { continue }
+            guard shard.owns(beat.group) else { continue }
+            guard let place = table.place(of: beat.group, near: hint) else {
+                drop(beat.message, of: beat.group)
+                continue
+            }
             hint = place
             if table.hear(beat, place) || (table.letRest(place) && table.hear(beat, place)) {
                 answers.add(number)

@@ -21,6 +21,8 @@ public final class RaftManager {
     let storages: [StorageDirectory]
     /// Called once if the log cannot be written any more; the daemon must exit with status 74.
     public var storageFailed: (any Error) -> Void = { _ in }
+    /// Who knows of removed replicas; without one, no replica is told or stopped.
+    public weak var removals: (any RemovalKeeper)?
     /// How many ticks have gone by: a progress counter for the watchdog.
     public internal(set) var ticks: UInt64 = 0
     /// How many groups are led here.

@@ -1,5 +1,6 @@
 import InterBroker
 import InterBrokerProtocol
+import Logging
 import Metadata
 import Model
 import NIOCore
@@ -58,12 +59,14 @@ extension Shard {
             guard let info = info(of: partition.identity.group) else { return false }
             return info.origin != nil && info.wasRemoved(partition.identity.node)
         }
-        for identity in givenUp.map(\.identity) {
-            idleReplicas.append(identity)
-            recentStarts[identity.group] = nil
-            unhost(identity.group)
-            manager.stopRaftGroup(identity.group, identity.node, purge: false) { _ in }
-        }
+        for partition in givenUp { makeIdle(partition.identity) }
+    }
+
+    private func makeIdle(_ identity: GroupIdentity) {
+        idleReplicas.append(identity)
+        recentStarts[identity.group] = nil
+        unhost(identity.group)
+        manager.stopRaftGroup(identity.group, identity.node, purge: false) { _ in }
     }
 
     /// What the controllers hear of the idle replicas.
@@ -96,5 +99,30 @@ extension Shard {
             }
             completion(.success(""))
         }
+    }
+}
+
+// The controllers delete replicas by the same rule. So no replica stops that is still needed.
+extension Shard: RemovalKeeper {
+    func wasRemoved(_ node: NodeID, from group: RaftGroupID) -> Bool {
+        info(of: group)?.wasRemoved(node) ?? false
+    }
+
+    func stopRemovedReplica(of group: RaftGroupID, toldBy owner: Int32) {
+        guard let identity = table.partition(of: group)?.identity else { return }
+        BrokerLogLines.wasRemoved(identity, toldBy: owner, logger)
+        makeIdle(identity)
+    }
+}
+
+extension BrokerLogLines {
+    static func wasRemoved(_ identity: GroupIdentity, toldBy broker: Int32, _ logger: Logger) {
+        logger.notice(
+            """
+            The copy of partition \(identity.topicName)-\(identity.partition) here was given up or \
+            moved away, as broker \(broker) knows: it is stopped until the controllers delete it
+            """,
+            metadata: fields(identity.group, identity.topicName, identity.partition)
+        )
     }
 }

@@ -111,6 +111,7 @@ final class Shard {
         self.purgatory = FetchPurgatory(eventLoop: manager.eventLoop)
         self.background = BackgroundWork(eventLoop: manager.eventLoop)
         shared.limits.topicMetrics.register(in: metrics.registry)
+        manager.removals = self
     }
 
     /// The settings of the whole broker.
