@@ -234,8 +234,9 @@ protocol CleansLogs {
                 last = file
             default:
                 let digits = words[1].compactMap(\.hexDigitValue)
-                let bytes = stride(from: 0, to: digits.count, by: 2).map {
-                    UInt8(digits[$0] * 16 + digits[$0 + 1])
+                let bytes = stride(from: 0, to: digits.count, by: 2).map { (at: Int) in
+                    let (high, low) = (digits[at], digits[at + 1])
+                    return UInt8(high * 16 + low)
                 }
                 try #require(last).write(bytes, at: try #require(UInt64(words[0])))
             }
