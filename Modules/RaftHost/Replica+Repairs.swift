@@ -225,7 +225,7 @@ extension Replica {
     /// - Parameter index: the entry that it needs next.
     /// - Returns: whether it goes on.
     func passes(_ damage: DamagedEntry, at index: LogIndex) -> Bool {
-        guard isOnlyCopy, index == applied + 1 else { return false }
+        guard isOnlyCopy, !damage.mayBeWhole, index == applied + 1 else { return false }
         return log.pass(over: damage, from: index)
     }
 }

@@ -108,6 +108,16 @@ public enum RaftLogError: Error, Equatable, Sendable {
 }
 
 extension RaftLogError {
+    /// Whether the disk has only refused a read, which may pass: nothing must be given up for it.
+    public var mayBeWhole: Bool {
+        switch self {
+        case .disk(let failure): failure.isUnreadable
+        case .damaged(_, let reason): reason.hasPrefix("read")
+        case .entryDamaged(let entry), .baseDamaged(let entry): entry.mayBeWhole
+        default: false
+        }
+    }
+
     /// Whether a file is not as it was written.
     var isDamage: Bool {
         switch self {

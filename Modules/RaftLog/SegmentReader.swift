@@ -340,7 +340,9 @@ struct SegmentReader {
     ) throws(RaftLogError) -> DamagedEntry {
         let path = source(span, "log").path
         guard try stored(from: row.index, count: 1, in: span)[0] != nil else {
-            let reason = "its payload is wrong, and its row cannot be read"
+            let reason =
+                isLostForEver(row, in: span)
+                ? "its payload is wrong, and its row cannot be read" : "reading its row has failed"
             throw .entryDamaged(DamagedEntry(row, path: path, reason: reason))
         }
         let reason = "its payload was found to be wrong before"

@@ -431,4 +431,39 @@ import Testing
         #expect(cluster.replica(host)?.lacksEntries == true)
         #expect(cluster.replica(host)?.isSuspect == false)
     }
+
+    @Test func `the only copy does not start without what the disk refuses to read`() throws {
+        let cluster = HostCluster(hosts: 1)
+        cluster.toleratesLoss = true
+        try cluster.startGroup()
+        let host = try #require(cluster.waitForLeader())
+        try produce(10, cluster, host)
+        try killAll(cluster)
+        let path = try #require(host.files.paths.first { $0.hasSuffix(".log") })
+        host.files.breakSector(of: path, at: 0)
+        let error = #expect(throws: RaftHostError.self) { try cluster.start(host) }
+        #expect(error?.description.contains("refuses to read the only copy") == true)
+        cluster.kill(host)
+        // The bad sector moves behind the end of the file.
+        host.files.breakSector(of: path, at: 1 << 30)
+        try cluster.start(host)
+        #expect(cluster.run { host.machines[1001]?.texts.count == 10 })
+        #expect(cluster.replica(host)?.lacksEntries == false)
+    }
+
+    @Test func `whoever is left alone waits for what the disk refuses to read`() throws {
+        let (cluster, _) = try cluster(10)
+        cluster.toleratesLoss = true
+        try killAll(cluster)
+        let last = cluster.hosts[2]
+        let path = try #require(last.files.paths.first { $0.hasSuffix(".log") })
+        last.files.breakSector(of: path, at: 0)
+        try cluster.start(last)
+        let replica = try #require(cluster.replica(last))
+        try last.manager?.continueAlone(1001, after: replica.term)
+        #expect(!cluster.run(ticks: 50) { replica.leadership.isConfirmed })
+        last.files.breakSector(of: path, at: 1 << 30)
+        #expect(cluster.run { replica.leadership.isConfirmed })
+        #expect(last.machines[1001]?.texts.count == 10)
+    }
 }
