@@ -79,7 +79,7 @@ extension RaftManager {
         for stateMachine: any StateMachine
     ) throws(RaftLogError) -> StatePoint? {
         do throws(RaftLogError) { return try storage(of: log).log.loadState(of: log) } catch {
-            guard case .damaged = error, log.isSoleVoter,
+            guard case .damaged = error, !error.mayBeWhole, log.isSoleVoter,
                 let blank = stateMachine.blankState(
                     after: log.firstIndex - 1,
                     at: log.entriesStartOffset,

@@ -150,6 +150,8 @@ extension Replica {
             log.finishRead(of: nil)
             return readFailed(error)
         }
+        // Consensus asks again, and then the disk may give the real one.
+        guard !error.mayBeWhole else { return log.finishRead(of: nil) }
         LogLines.blankState(of: id, error, manager.logger)
         log.finishRead(of: blank)
     }

@@ -65,7 +65,8 @@ extension LogDirectory {
     /// The newest state that is saved for a log and committed; nil if it is none but the first.
     ///
     /// - Thread: meant for the start; blocks.
-    /// - Throws: `damaged` if the log does not reach back to any that is whole.
+    /// - Throws: `damaged` if the log does not reach back to any that is whole; its
+    ///   ``RaftLogError/mayBeWhole`` says whether the disk has refused to read one.
     public func loadState(of log: GroupLog) throws(RaftLogError) -> StatePoint? {
         let group = log.identity.group
         guard let store = writer.store(of: group) else { throw .unknownGroup(group) }
@@ -74,10 +75,13 @@ extension LogDirectory {
         let installed = reader.view.snapshot?.point.index ?? 0
         let recent = try files.recent.indexes().map { ($0, files.recent) }
         let saved = recent + (try files.indexes().map { ($0, files) })
+        var refusal: RaftLogError?
         for (index, files) in saved.sorted(by: { $0.0 > $1.0 }) where index <= log.hardState.commit
         {
             guard index >= start.index, index > installed else { break }
-            guard let (found, _) = try files.read(index) else { continue }
+            guard let (found, _) = try files.read(index, refused: { refusal = $0 }) else {
+                continue
+            }
             do throws(RaftLogError) {
                 if try found.point == place(after: index, reader) { return found }
             } catch {
@@ -89,7 +93,7 @@ extension LogDirectory {
             return StatePoint(point: mark.point, state: snapshot.data.copyBytes())
         }
         guard start.index > 0 else { return nil }
-        throw Self.firstStateMissing(reader.view)
+        throw refusal ?? Self.firstStateMissing(reader.view)
     }
 
     private static func firstStateMissing(_ view: GroupView) -> RaftLogError {
@@ -130,10 +134,12 @@ extension LogDirectory {
         let files = statePoints(store)
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> StatePoint in
             let start = reader.view.start
-            if let (found, _) = try files.read(start.index), found.point == start { return found }
+            var refusal: RaftLogError?
+            let found = try files.read(start.index, refused: { refusal = $0 })?.0
+            if let found, found.point == start { return found }
             guard let mark = reader.view.snapshot, mark.point == start,
                 let snapshot = try self.loadSnapshot(group)
-            else { throw Self.firstStateMissing(reader.view) }
+            else { throw refusal ?? Self.firstStateMissing(reader.view) }
             return StatePoint(point: start, state: snapshot.data.copyBytes())
         }
         read(group, on: writer.background, until: { _ in true }, body, completion: completion)

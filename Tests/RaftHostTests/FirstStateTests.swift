@@ -70,4 +70,36 @@ import Testing
         host.files.flipBit(of: path, at: 80)
         #expect(cluster.run { !replica.isFirstStateDamaged })
     }
+
+    @Test func `an only copy does not start while the disk refuses to read its state`() throws {
+        let (cluster, host) = try started(hosts: 1)
+        let (path, _) = try damage(host, cluster)
+        host.files.flipBit(of: path, at: 80)
+        cluster.kill(host)
+        host.files.breakSector(of: path, at: 0)
+        #expect(throws: RaftHostError.self) { try cluster.start(host) }
+        cluster.kill(host)
+        // The bad sector moves behind the end of the file.
+        host.files.breakSector(of: path, at: 1 << 30)
+        try cluster.start(host)
+        #expect(cluster.run { host.machines[1001]?.texts == ["second"] })
+    }
+
+    @Test func `a new copy waits for a state that the disk refuses to read`() throws {
+        let cluster = HostCluster(hosts: 2)
+        cluster.keepsRecords = true
+        try cluster.startGroup(on: 1)
+        let (host, newcomer) = (try #require(cluster.waitForLeader()), cluster.hosts[1])
+        let (path, _) = try damage(host, cluster)
+        host.files.flipBit(of: path, at: 80)
+        host.files.breakSector(of: path, at: 0)
+        cluster.startReplica(on: newcomer, members: cluster.hosts, join: true)
+        let change = ConfChange(changes: [ConfChangeSingle(.addLearnerNode, newcomer.node)])
+        cluster.replica(host)?.proposeConfChange(change) { _ in }
+        func isFilled() -> Bool { newcomer.machines[1001]?.texts.last == "second" }
+        #expect(!cluster.run(until: isFilled))
+        host.files.breakSector(of: path, at: 1 << 30)
+        #expect(cluster.run(ticks: 300, until: isFilled))
+        #expect(!host.log.texts.contains { $0.contains("blank state") })
+    }
 }
