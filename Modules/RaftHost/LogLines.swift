@@ -251,12 +251,15 @@ enum LogLines {
             ? "Entry \(entry.index)" : "Each entry from \(entry.index) to \(entry.last)"
         let identity = replica.log.identity
         var lost = "there is no other copy: readers get an error there and can go on behind it"
-        if entry.nextOffset > entry.baseOffset, replica.stateMachine.holdsClientRecords {
+        if entry.mayBeWhole {
+            lost = "there is no other copy, but it may be whole: readers wait. Look at the disk"
+        } else if entry.nextOffset > entry.baseOffset, replica.stateMachine.holdsClientRecords {
             lost += """
                 . To delete it and all before it: martlet topic trim \(identity.topicName) \
                 --partition \(identity.partition) --before \(entry.nextOffset)
                 """
         }
+        let state = entry.mayBeWhole ? "unreadable" : "damaged"
         let outcome = replica.isOnlyCopy ? lost : "it is fetched from another replica"
         var fields = metadata(replica, replica.isOnlyCopy ? .entryLost : .entryDamaged)
         fields["MARTLET_OFFSET"] = "\(entry.baseOffset)"
@@ -264,7 +267,7 @@ enum LogLines {
             """
             \(which) of Raft group \(replica.id) \
             (\(identity.topicName)-\(identity.partition), \(records)) is \
-            damaged in \(entry.path): \(entry.reason); \(outcome)
+            \(state) in \(entry.path): \(entry.reason); \(outcome)
             """,
             metadata: fields
         )

@@ -147,14 +147,16 @@ extension Replica {
 
     /// Notes an entry that cannot be read: others are asked for it, if there are any.
     func noteDamage(_ damage: DamagedEntry) {
-        guard damage.last >= log.firstIndex, !repairs.has(damage.index),
-            repairs.told[damage.index] == nil,
+        // It is news if an entry that the disk has refused turns out to be wrong.
+        let isTold = repairs.told[damage.index].map { damage.mayBeWhole || !$0.mayBeWhole } ?? false
+        guard damage.last >= log.firstIndex, !repairs.has(damage.index), !isTold,
             repairs.entries.count + repairs.told.count < Repairs.entriesMax
         else { return }
         if manager.damageLines.names(damagedEntryOf: id) {
             LogLines.entryDamaged(self, damage, manager.logger)
         }
-        directory.mark(damage, of: id)
+        // No repair would take the mark away, and the next start would call the entry lost.
+        if !isOnlyCopy || !damage.mayBeWhole { directory.mark(damage, of: id) }
         if isOnlyCopy {
             repairs.told[damage.index] = damage
             leaveDeletedDamageBehind()

@@ -136,7 +136,8 @@ extension Partition {
         guard let replica else { return .notLeaderOrFollower }
         if let offset, offset < logStartOffset { return .offsetOutOfRange }
         replica.readFailed(error, at: offset)
-        guard replica.isOnlyCopy else { return .kafkaStorageError }
+        // What the disk has only refused to read must not be skipped.
+        guard replica.isOnlyCopy, !error.mayBeWhole else { return .kafkaStorageError }
         switch error {
         case .entryDamaged, .baseDamaged: return .corruptMessage
         default: return .kafkaStorageError

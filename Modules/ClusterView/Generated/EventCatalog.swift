@@ -253,7 +253,9 @@ Nothing is lost and nothing needs to be done: it could be made again of what is 
 Check the disk of this machine: smartctl -a; a disk that damages data should be replaced.
 -- d29730576355487ea2a3eb91017e07a5
 Subject: An entry is damaged of which there is no other copy
-The partition has one replica, and the records at these offsets are lost. Everything before and
+The partition has one replica. If the message says that the entry may be whole, the disk has only
+refused to read it: delete nothing, and see martlet-operations(7).
+Otherwise the records at these offsets are lost. Everything before and
 after them is served. Consumers get the error CORRUPT_MESSAGE there until they go on behind it:
 with a seek in the application, or, while the group's consumers are stopped, with
 martlet group reset GROUP TOPIC/PARTITION --to N, where N is the offset after the last lost one.

@@ -105,4 +105,22 @@ import Testing
         #expect(try await isDamaged(third))
         try await third.stop()
     }
+
+    @Test func `a batch that the disk refuses to read is not called lost`() async throws {
+        let broker = try await broker(5) { _ in }
+        await broker.waitForLeaders(of: "t")
+        let client = try await broker.client()
+        let path = try #require(broker.files.paths.first { $0.hasSuffix(".log") })
+        broker.files.breakSector(of: path, at: 0)
+        let request = ServingTests.fetchRequest("t", 2)
+        let refused = try await ServingTests.fetch(client, request)
+        #expect(refused.errorCode == KafkaError.kafkaStorageError.rawValue)
+        // The bad sector moves behind the end of the file.
+        broker.files.breakSector(of: path, at: 1 << 30)
+        #expect(try await ServingTests.fetch(client, request).errorCode == 0)
+        try await broker.stop()
+        let again = try await TestBroker.start(after: broker)
+        #expect(!(broker.log.texts + again.log.texts).contains { $0.contains("topic trim") })
+        try await again.stop()
+    }
 }
