@@ -123,8 +123,9 @@ import Testing
         }
         #expect(advice(inSync: [])?.contains("damaged as a whole") == true)
         #expect(advice(inSync: [1])?.contains("damaged as a whole") == false)
-        #expect(advice(inSync: [1])?.hasPrefix("No other copy can repair") == true)
-        #expect(advice(inSync: [1, 2])?.hasPrefix("Other copies repair") == true)
+        #expect(advice(inSync: [1])?.contains("No other copy can repair") == true)
+        #expect(advice(inSync: [1, 2])?.contains("Other copies repair") == true)
+        #expect(advice(inSync: [1])?.contains("may be whole: delete nothing") == true)
     }
 
     @Test func `new copies that wait for a broker are not said to catch up by themselves`() {

@@ -199,7 +199,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                 let copies = Words.count(condition.damagedCopies, "copy", plural: "copies")
                 findings.append(
                     Finding(
-                        what: "Broker \(broker.id) has damaged data in \(copies).",
+                        what: "Broker \(broker.id) has unreadable or damaged data in \(copies).",
                         advice: adviceOnDamage(of: broker.id, report),
                         problem: .damage(broker: broker.id)
                     )
@@ -210,6 +210,8 @@ public struct Finding: Encodable, Equatable, Sendable {
     }
 
     /// Brokers tell only how many of their copies are damaged, and not which ones.
+    ///
+    /// Nor do they tell whether the disk has only refused a read.
     private static func adviceOnDamage(of broker: Int32, _ report: ClusterReport) -> String {
         let held = report.cluster.topics.flatMap(\.partitions).filter {
             $0.replicas.contains(broker)
@@ -225,6 +227,9 @@ public struct Finding: Encodable, Equatable, Sendable {
                 + "save its folder, whose .log files hold the records, before martlet topic "
                 + "recover; see martlet-operations(7). " : ""
         return """
+            If the broker's journal says "unreadable" or "Input/output error", the records may be \
+            whole: delete nothing, see to the disk, then restart the broker. The rest is about \
+            damaged records. \
             \(repair), and readers and new copies stop there. If the broker's journal names \
             offsets, martlet topic trim deletes all records up to them. \(whole)If it names only \
             a first state, no record is lost, and it says what to do. Look at the disk, \
