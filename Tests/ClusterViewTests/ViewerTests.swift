@@ -397,6 +397,18 @@ import Testing
         let advice = Finding.all(report(cutOff, [trouble])).last?.advice ?? ""
         #expect(advice.hasPrefix("Mend first what the controllers report"))
     }
+
+    @Test func `a transactional id is quoted and cut in a finding`() throws {
+        var cluster = cluster(partitions: 1, led: 1)
+        let id = "a\nb" + String(repeating: "x", count: 30_000)
+        cluster.brokers[0].condition = BrokerCondition()
+        cluster.brokers[0].condition?.hangingTransactions = [
+            HangingTransaction(partition: name, producerID: 7, offset: 0, transactionalID: id)
+        ]
+        let all = Finding.all(ClusterReport(of: cluster)).map(\.what)
+        let what = try #require(all.first { $0.contains(#"transactional.id "a\nbx"#) })
+        #expect(what.utf8.count < 500)
+    }
 }
 
 extension ClusterReport {

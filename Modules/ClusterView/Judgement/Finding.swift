@@ -80,7 +80,9 @@ public struct Finding: Encodable, Equatable, Sendable {
     private static func transactions(_ report: ClusterReport) -> [Finding] {
         report.cluster.brokers.flatMap { $0.condition?.hangingTransactions ?? [] }.map { found in
             let place = "\(found.partition.topic)/\(found.partition.partition)"
-            let name = found.transactionalID.map { " with the transactional.id \($0)" } ?? ""
+            // Any client can choose it, so it must not pass for a part of the advice.
+            let id = found.transactionalID.map { String($0.unicodeScalars.prefix(255)) }
+            let name = id.map { " with the transactional.id \($0.debugDescription)" } ?? ""
             return Finding(
                 what: "Readers of committed records of \(place) wait at offset \(found.offset): "
                     + "nobody ends the transaction of producer \(found.producerID)\(name).",
