@@ -102,6 +102,8 @@ struct MetadataJournalContent {
     private(set) var end: UInt64
     /// Why it ends there, if the file does not.
     private(set) var damage: String?
+    /// Whether the disk has only refused to read the rest.
+    private(set) var mayBeWhole = false
 
     /// `MRTLTMDJ` in the file's byte order, and the version of its form.
     private static let magic: UInt64 = 0x4a44_4d54_4c54_524d
@@ -151,6 +153,7 @@ struct MetadataJournalContent {
             }
         } catch {
             damage = "\(error)"
+            mayBeWhole = error is DiskError
         }
         self.metadata = metadata
     }

@@ -76,6 +76,8 @@ public final class MetadataJournal {
             guard content.metadata.clusterID == cluster else { return nil }
             if let damage = content.damage {
                 BrokerLogLines.metadataCopyCut(path, content.metadata.version, damage, logger)
+                // A recovery of the controllers may need the rest. The next change begins anew.
+                if content.mayBeWhole { return content.metadata }
                 // What stands there must not be taken for a part of what is appended.
                 try file.truncate(to: content.end)
             }

@@ -152,6 +152,18 @@ import Testing
         run.commit(.allocateProducerIDs(1))
         #expect(run.log.lines.count == 2)
     }
+
+    @Test(arguments: 0..<8)
+    func `what the disk refuses to read is not cut off`(skip: Int) throws {
+        let run = JournalRun()
+        run.commitSome(8)
+        let (bytes, next) = (run.bytes, run.reread())
+        run.files.failRead(skip: skip)
+        next.metadata = next.read() ?? ClusterMetadata()
+        #expect(run.bytes == bytes)
+        next.commit(.setClusterID(JournalRun.cluster))
+        #expect(next.reread().read() == next.metadata)
+    }
 }
 
 /// One run of a journal over files in memory, where everything happens when the test says so.
