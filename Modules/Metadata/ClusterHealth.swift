@@ -75,6 +75,8 @@ public struct ClusterHealth: Equatable, Sendable {
     public var missingDirectories: [String] = []
     /// What else is wrong, such as a limit that is reached; each is a part of a sentence.
     public var troubles: [String] = []
+    /// Whether writes to a disk do not return; one of ``troubles`` says to which.
+    public var hasHangingWrites = false
     /// Whether the disk holds records; a controller's disk holds only the metadata.
     public var keepsRecords = true
     /// How many partitions were examined.
@@ -127,6 +129,7 @@ extension ClusterHealth {
     public var isServing: Bool {
         if case .refusing = controllers { return false }
         return isMember && withoutLeader == 0 && withoutRoom == 0 && disk != .full
+            && !hasHangingWrites
     }
 
     /// Whether topics can be created and other metadata can be changed.

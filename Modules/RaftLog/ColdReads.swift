@@ -35,8 +35,8 @@ extension LogWriter {
     }
 
     /// Notes the reads of all groups that are under way.
-    func readsUnderWay() -> ReadsUnderWay {
-        let reads = ReadsUnderWay(threads: readers.count)
+    func readsUnderWay() -> DiskWorkUnderWay {
+        let reads = DiskWorkUnderWay(threads: readers.count)
         for reader in readers { reader.run { reads.endOnThread() } }
         return reads
     }
@@ -46,13 +46,23 @@ extension LogDirectory {
     /// Notes the reads for clients and other replicas that are under way.
     ///
     /// Without a housekeeper's thread they count as ended at once.
-    public func readsUnderWay() -> ReadsUnderWay { writer.readsUnderWay() }
+    public func readsUnderWay() -> DiskWorkUnderWay { writer.readsUnderWay() }
+
+    /// The same for what is being written to the write-ahead log and to segments.
+    ///
+    /// Both are written in short turns, so this ends soon however much is queued.
+    public func writesUnderWay() -> DiskWorkUnderWay {
+        let threads = writer.readers.isEmpty ? [] : [writer.executor, writer.segmentExecutor]
+        let writes = DiskWorkUnderWay(threads: threads.count)
+        for thread in threads { thread.run { writes.endOnThread() } }
+        return writes
+    }
 }
 
-/// The reads that were under way, or waited for their turn, at one moment.
+/// The reads or writes that were under way, or waited for their turn, at one moment.
 ///
 /// - Thread: any.
-public final class ReadsUnderWay: Sendable {
+public final class DiskWorkUnderWay: Sendable {
     private struct State {
         /// How many threads are not through with them.
         var threads: Int

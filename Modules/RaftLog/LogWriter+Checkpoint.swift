@@ -243,7 +243,7 @@ extension LogWriter {
     private func endCheckpoint(
         _ checkpoint: Checkpoint,
         _ stores: [GroupStore],
-        _ reads: ReadsUnderWay,
+        _ reads: DiskWorkUnderWay,
         isLast: Bool
     ) throws(DiskError) {
         wal.release(before: checkpoint.replayFrom.file)

@@ -292,8 +292,8 @@ import Testing
     }
 
     @Test func `reads hang from the tenth look on, until all of them have returned`() {
-        var watch = ReaderWatch()
-        let reads = ReadsUnderWay(threads: 2)
+        var watch = HangWatch()
+        let reads = DiskWorkUnderWay(threads: 2)
         reads.endOnThread()
         let hanging = (0..<12).filter { _ in watch.look { reads } }
         #expect(hanging == [10, 11])
@@ -305,13 +305,31 @@ import Testing
     @Test func `reads that hang are a trouble`() async throws {
         let broker = try await TestBroker.start()
         let health = try await broker.reference.run { broker in
-            var watch = ReaderWatch()
-            _ = watch.look { ReadsUnderWay(threads: 1) }
+            var watch = HangWatch()
+            _ = watch.look { DiskWorkUnderWay(threads: 1) }
             broker.shard.readerWatches[broker.shard.manager.directory.path] = watch
-            for _ in 0..<ReaderWatch.looksMax { broker.shard.lookAtReaders() }
+            for _ in 0..<HangWatch.looksMax { broker.shard.lookAtReaders() }
             return broker.lookAtPartitions()
         }
         #expect(health.remarks.contains { $0.hasSuffix("do not return in time") })
+        try await broker.stop()
+    }
+
+    @Test func `a broker does not serve while its writes hang`() async throws {
+        let broker = try await TestBroker.start()
+        let (during, after) = try await broker.reference.run { broker in
+            var watch = HangWatch()
+            let writes = DiskWorkUnderWay(threads: 1)
+            _ = watch.look { writes }
+            broker.shard.writerWatches[broker.shard.manager.directory.path] = watch
+            for _ in 0..<HangWatch.looksMax { broker.shard.lookAtWriters() }
+            let during = broker.lookAtPartitions()
+            writes.endOnThread()
+            broker.shard.lookAtWriters()
+            return (during, broker.lookAtPartitions())
+        }
+        #expect(!during.isServing && during.remarks.contains { $0.hasPrefix("writes to") })
+        #expect(after.isServing && after.remarks.isEmpty)
         try await broker.stop()
     }
 

@@ -27,6 +27,8 @@ enum Trouble: Equatable, Sendable {
     case olderControllers
     /// Reads from a data directory have been under way for ten seconds.
     case hangingReads(directory: String)
+    /// A write or a sync in a data directory has been under way for ten seconds.
+    case hangingWrites(directory: String)
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -39,6 +41,7 @@ enum Trouble: Equatable, Sendable {
         case certificate
         case olderControllers = "older_controllers"
         case hangingReads = "hanging_reads"
+        case hangingWrites = "hanging_writes"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -55,6 +58,7 @@ enum Trouble: Equatable, Sendable {
         case .certificates: .certificate
         case .olderControllers: .olderControllers
         case .hangingReads: .hangingReads
+        case .hangingWrites: .hangingWrites
         }
     }
 
@@ -83,6 +87,7 @@ enum Trouble: Equatable, Sendable {
                 + "\(purposes.count == 1 ? "has" : "have") expired"
         case .olderControllers: "the controllers have forgotten changes that this broker knows"
         case .hangingReads(let directory): "reads from \(directory) do not return in time"
+        case .hangingWrites(let directory): "writes to \(directory) do not return in time"
         }
     }
 
@@ -117,6 +122,9 @@ enum Trouble: Equatable, Sendable {
         case .hangingReads:
             "Consumers of older records wait. Look at the disk: dmesg; iostat -x 1; smartctl -a. "
                 + "If it lasts, stop this broker, so that other copies take over."
+        case .hangingWrites:
+            "Producers wait, unless most copies lie on sound disks. Look at the disk: dmesg; "
+                + "iostat -x 1; smartctl -a. If several brokers say so, look at what they share."
         }
     }
 }
@@ -155,10 +163,21 @@ extension Shard {
         guard others.number == 0 else { return }
         for directory in manager.directories {
             let path = directory.path
-            if readerWatches[path, default: ReaderWatch()].look(current: directory.readsUnderWay) {
+            if readerWatches[path, default: HangWatch()].look(current: directory.readsUnderWay) {
                 shared.limits.troubles.note(.hangingReads(directory: path))
             }
         }
+    }
+
+    /// Notes writes that hang; once a second.
+    func lookAtWriters() {
+        guard others.number == 0 else { return }
+        let hanging = manager.directories.filter {
+            writerWatches[$0.path, default: HangWatch()].look(current: $0.writesUnderWay)
+        }
+        // The broker does not count as serving meanwhile, so this must not outlast its cause.
+        guard let first = hanging.first else { return shared.limits.troubles.end(.hangingWrites) }
+        shared.limits.troubles.note(.hangingWrites(directory: first.path))
     }
 
     /// Notes the troubles that last without anybody asking for something; every ten seconds.

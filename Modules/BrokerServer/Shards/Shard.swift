@@ -75,7 +75,8 @@ final class Shard {
     var recentStarts: [RaftGroupID: RequestID] = [:]
     var preferredLeaders = PreferredLeaders()
     /// By the paths of the data directories; only the first shard has any.
-    var readerWatches: [String: ReaderWatch] = [:]
+    var readerWatches: [String: HangWatch] = [:]
+    var writerWatches: [String: HangWatch] = [:]
     var transactionWatch = TransactionWatch()
     var topicActivity = TopicActivity()
     /// For which metadata and partitions `noteAssignments` has looked last.
@@ -135,6 +136,7 @@ final class Shard {
         upkeep.tendLogs()
         upkeep.cleanLogs()
         lookAtReaders()
+        lookAtWriters()
         // Without controllers no leader moves: the list of replicas may have changed.
         if isLed { returnLeaders(ticks) }
         guard ticks % 100 == 0 else { return }
