@@ -1,6 +1,6 @@
 import KafkaProtocol
 public import Model
-import NIOCore
+public import NIOCore
 
 // The cluster's controllers: who they are, who is to come and who is to go.
 extension ClusterClient {
@@ -9,9 +9,11 @@ extension ClusterClient {
     /// - Parameters:
     ///   - patiently: whether to ask again while they have no leader.
     ///   - address: the broker that passes the question on; any if nil.
+    ///   - timeout: how long an answer may take, if that is less than for other requests.
     public func describeControllers(
         patiently: Bool = true,
-        through address: Address? = nil
+        through address: Address? = nil,
+        timeout: TimeAmount? = nil
     ) async throws(KafkaClientError) -> QuorumDescription {
         typealias Topic = DescribeQuorumRequest.TopicData
         var partition = Topic.PartitionData()
@@ -25,7 +27,8 @@ extension ClusterClient {
             .describeQuorum,
             request,
             patiently: patiently,
-            through: address
+            through: address,
+            timeout: timeout.map { min($0, options.requestTimeout) }
         ) { ($0.errorCode, $0.errorMessage) }
         guard let quorum = QuorumDescription(response) else {
             throw .badAnswer(address: "a broker", reason: "no quorum in its description")
@@ -67,6 +70,7 @@ extension ClusterClient {
         _ request: Request,
         patiently: Bool = true,
         through address: Address? = nil,
+        timeout: TimeAmount? = nil,
         error: @escaping @Sendable (Response) -> (code: Int16, message: String?)
     ) async throws(KafkaClientError) -> Response {
         let body: @Sendable (ClientCore, @escaping ClientCore.Completion<Response>) -> Void = {
@@ -76,7 +80,7 @@ extension ClusterClient {
                 switch result {
                 case .failure(let error): done(.failure(error))
                 case .success(let connection):
-                    core.call(api, request, over: connection) {
+                    core.call(api, request, over: connection, timeout: timeout) {
                         (result: Result<Response, KafkaClientError>) in
                         done(
                             result.flatMap { response in

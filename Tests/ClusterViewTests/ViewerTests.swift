@@ -15,6 +15,25 @@ import Testing
         }
     }
 
+    @Test func `a broker without controllers is asked last, briefly, and is not blamed`() async {
+        var brokers = [1, 2].map {
+            BrokerDescription(id: Int32($0), address: Address(host: "h", port: $0))
+        }
+        brokers[0].condition = BrokerCondition()
+        brokers[0].condition?.lacksControllers = true
+        var asked: [String] = []
+        let result = await ClusterReport.controllers(brokers) {
+            address,
+            timeout throws(KafkaClientError) in
+            asked.append("\(address.port) \(timeout == nil ? "long" : "short")")
+            throw .timedOut("\(address) has not answered")
+        }
+        #expect(asked == ["2 long", "1 short"])
+        #expect(throws: KafkaClientError.timedOut("no broker hears a controller leader")) {
+            try result.get()
+        }
+    }
+
     @Test func `retention is told in words`() {
         #expect(
             TopicSetting.retention(configs("delete", "604800000", "1073741824"))

@@ -69,6 +69,9 @@ struct Doctor: ToolCommand {
         _ report: ClusterReport,
         _ client: ClusterClient
     ) async -> [Finding] {
+        // Without any leader no log tells its end, and brokers that are gone would cost time.
+        let health = report.health
+        guard health.withoutLeader < health.partitions else { return [] }
         do {
             let found = try await Finding.groupsAhead(in: report.cluster, client)
             if found.mayLackSome {

@@ -1,6 +1,7 @@
 public import KafkaClient
 public import Metadata
 public import Model
+import NIOCore
 import Wording
 
 /// What the brokers say of their cluster, for all who judge it.
@@ -73,7 +74,6 @@ public struct ClusterReport: Sendable {
         reusing earlier: ClusterReport? = nil
     ) async throws(KafkaClientError) -> ClusterReport {
         let moves = try await moves(client)
-        let controllers = await controllers(client, gates ?? cluster.brokers)
         var (copiesMin, leaving) = (earlier?.copiesMin ?? [:], earlier?.leavingBrokers ?? [])
         var deadLetterTopics = earlier?.deadLetterTopics ?? [:]
         if earlier == nil {
@@ -82,16 +82,19 @@ public struct ClusterReport: Sendable {
             let key = TopicConfig.martletDeadLetterTopic.name
             deadLetterTopics = try await values(of: key, client, cluster.topics)
                 .filter { !$1.isEmpty }
-            // Only the controllers know, and to wait for them twice would take too long.
-            if case .success = controllers { leaving = await client.leavingBrokers() }
         }
+        let addresses = await client.brokerAddresses()
+        // Asked late: if it times out, the next connection may be tried at brokers that are gone.
+        let controllers = await controllers(client, gates ?? cluster.brokers)
+        // Only the controllers know, and to wait for them twice would take too long.
+        if earlier == nil, case .success = controllers { leaving = await client.leavingBrokers() }
         var report = ClusterReport(
             cluster: cluster,
             moves: moves,
             controllers: controllers,
             copiesMin: copiesMin,
             leavingBrokers: leaving,
-            addresses: await client.brokerAddresses()
+            addresses: addresses
         )
         report.deadLetterTopics = deadLetterTopics
         let partlyFull = cluster.brokers.filter { $0.condition?.fullDirectories.isEmpty == false }
@@ -115,14 +118,34 @@ public struct ClusterReport: Sendable {
         _ client: ClusterClient,
         _ brokers: [BrokerDescription]
     ) async -> Result<QuorumDescription, KafkaClientError> {
-        var failure = KafkaClientError.timedOut("no broker hears a controller leader")
-        for broker in brokers {
+        await controllers(brokers) { address, timeout throws(KafkaClientError) in
+            try await client.describeControllers(
+                patiently: false,
+                through: address,
+                timeout: timeout
+            )
+        }
+    }
+
+    /// The same; `ask` gets a broker, and its time if it has less than usual.
+    static func controllers(
+        _ brokers: [BrokerDescription],
+        ask: (Address, TimeAmount?) async throws(KafkaClientError) -> QuorumDescription
+    ) async -> Result<QuorumDescription, KafkaClientError> {
+        let unheard = KafkaClientError.timedOut("no broker hears a controller leader")
+        var failure = unheard
+        // A broker that hears no leader would search for long. It still gets a short time, since
+        // an election may just be ending.
+        let led = brokers.filter { $0.condition?.lacksControllers != true }
+        let unled = brokers.filter { $0.condition?.lacksControllers == true }
+        for (place, broker) in (led + unled).enumerated() {
             do throws(KafkaClientError) {
                 return .success(
-                    try await client.describeControllers(patiently: false, through: broker.address)
+                    try await ask(broker.address, place < led.count ? nil : .seconds(3))
                 )
             } catch {
-                failure = error
+                // It has just answered the survey: the silence is that of the controllers.
+                if case .timedOut = error { failure = unheard } else { failure = error }
             }
         }
         return .failure(failure)
