@@ -255,6 +255,21 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a restore fails if a setting is refused`() async throws {
+            try await TestCluster.run("backup-refused", Self.oneBroker) { cluster in
+                let folder = "\(cluster.directory)/files"
+                let setting = "martlet.dead.letter.topic=dead"
+                try await Self.run("topic", ["create", "jobs", "--config", setting], cluster)
+                try await Self.run("produce", ["jobs"], cluster, input: "one\n")
+                try await Self.run("backup", ["jobs", "--to", folder], cluster)
+                // No topic takes its own dead letters.
+                let restore = [folder, "--as", "dead"]
+                let said = try await Self.run("restore", restore, cluster, isRefused: true)
+                #expect(said.contains("is without \(setting)"), "\(said)")
+                #expect(try await Self.content("dead", cluster).count == 1)
+            }
+        }
+
         /// Waits until a topic has these settings, and none of retention.
         private static func waitForSettings(
             _ settings: [String],

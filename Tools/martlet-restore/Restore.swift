@@ -21,7 +21,8 @@ struct Restore: ToolCommand {
             Records have the offsets that they had if the backup begins at offset 0 and has no \
             gaps. Consumer groups go on with the same records in any case. With --as they are left \
             alone: they read the topic of the old name. A group that takes no offsets, for \
-            instance because it has members, is named; the status is then 1.
+            instance because it has members, is named, and so is a setting that the cluster \
+            refuses; the status is then 1.
 
               martlet restore /backup/kafka                       everything
               martlet restore /backup/kafka orders --as orders-of-may --no-retention

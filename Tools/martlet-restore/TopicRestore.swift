@@ -43,7 +43,7 @@ final class TopicRestore: Sendable {
         self.client = client
     }
 
-    /// False if offsets of a group were refused, or a setting that was lifted stays so.
+    /// False if a setting or the offsets of a group were refused.
     var isWhole: Bool { state.withLock { $0.isWhole } }
 
     /// Creates the topic and writes everything.
@@ -97,9 +97,10 @@ final class TopicRestore: Sendable {
 
     private func adopt(_ settings: [String: String], isWritten: Bool) async throws {
         guard let created = try await client.describe(created: [name]).first else { return }
-        try await client.adopt(settings, for: created, isWritten: isWritten) {
+        let refused = try await client.adopt(settings, for: created, isWritten: isWritten) {
             Terminal.say("martlet restore: '\(name)' is without \($0)")
         }
+        if !refused.isEmpty { state.withLock { $0.isWhole = false } }
     }
 
     // MARK: Settings that would refuse records
