@@ -66,7 +66,8 @@ struct AddController: ToolCommand {
                     advice: "Somebody else has removed it."
                 )
             }
-            let now = learner.end > 0 ? "is being filled" : "has got nothing yet"
+            // The leader knows only what was confirmed, and a snapshot is confirmed at its end.
+            let now = learner.end > 0 ? "is being filled" : "is added; waiting for it to catch up"
             if now != said { print("controller \(id) \(now)") }
             said = now
             try await Task.sleep(for: .milliseconds(200))
