@@ -112,7 +112,8 @@ extension ClassicGroup {
             }
         }
         guard !expired.isEmpty else { return }
-        remove(expired, lateFor: .heartbeat)
+        remove(expired.filter { $0.join == nil }, lateFor: .heartbeat)
+        remove(expired.filter { $0.join != nil }, lateFor: .firstJoin)
         rebalanceAfterRemoval(now)
     }
 

@@ -7,6 +7,7 @@ struct LateMember: Equatable, Sendable {
     enum Reason: String {
         case heartbeat = "it sent no heartbeat within its session timeout"
         case rebalance = "it did not follow a rebalance in time (max.poll.interval.ms)"
+        case firstJoin = "it was new, and has waited too long for the other members to join"
     }
 
     var id: String

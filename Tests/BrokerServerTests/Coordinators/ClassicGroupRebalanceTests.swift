@@ -200,6 +200,17 @@ struct ClassicGroupRebalanceTests {
         #expect(driver.group.state == .preparingRebalance)
     }
 
+    @Test func `a new member that waits in vain is not said to be silent`() {
+        var settings = ConsumerGroupSettings.quick
+        settings.newMemberTimeout = .seconds(5)
+        var driver = ClassicGroupDriver(settings)
+        let first = driver.joinNew()
+        driver.sync(first.id, [first.id: "all"])
+        let second = driver.joinNew()
+        driver.wait(.seconds(6))
+        #expect(driver.late.map(\.id) == [second.id] && driver.late.first?.reason == .firstJoin)
+    }
+
     @Test func `a new member waits minutes for its first generation, not a session`() {
         var driver = ClassicGroupDriver()
         let first = driver.joinNew()
