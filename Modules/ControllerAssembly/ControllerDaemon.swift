@@ -93,7 +93,9 @@ public final class ControllerDaemon: Sendable {
         store.setConfigured(configured(and: log?.identity))
         if let log {
             if let cluster = directory.cluster { store.setClusterID(cluster) }
-            try manager.recover(log, stateMachine: machine)
+            try manager.recover(log, stateMachine: machine) {
+                common.progress.step("replaying the metadata log")
+            }
             if let reason = damage(manager) {
                 throw DaemonFailure(status: .storage, reason: reason)
             }
