@@ -15,19 +15,25 @@ public struct DamagedEntry: Equatable, Sendable {
     public let nextOffset: Offset
     /// The file that should hold it.
     public let path: String
-    /// What is wrong; begins with "read" if the disk has refused a read.
+    /// What is wrong.
     public let reason: String
-
     /// Whether the disk has only refused to read it, which may pass: it must not be given up.
-    public var mayBeWhole: Bool { reason.hasPrefix("read") }
+    public let mayBeWhole: Bool
 
-    init(_ row: EntryRow, from first: LogIndex? = nil, path: String, reason: String) {
+    init(
+        _ row: EntryRow,
+        from first: LogIndex? = nil,
+        path: String,
+        reason: String,
+        mayBeWhole: Bool = false
+    ) {
         index = first ?? row.index
         last = row.index
         baseOffset = row.baseOffset
         nextOffset = row.nextOffset
         self.path = path
         self.reason = reason
+        self.mayBeWhole = mayBeWhole
     }
 
     /// What is left of several when the first ones are whole again; nil if all are.
@@ -41,7 +47,8 @@ public struct DamagedEntry: Equatable, Sendable {
             baseOffset: max(baseOffset, row.nextOffset),
             nextOffset: nextOffset,
             path: path,
-            reason: reason
+            reason: reason,
+            mayBeWhole: mayBeWhole
         )
     }
 
@@ -51,7 +58,8 @@ public struct DamagedEntry: Equatable, Sendable {
         baseOffset: Offset,
         nextOffset: Offset,
         path: String,
-        reason: String
+        reason: String,
+        mayBeWhole: Bool = false
     ) {
         self.index = index
         self.last = last
@@ -59,6 +67,7 @@ public struct DamagedEntry: Equatable, Sendable {
         self.nextOffset = nextOffset
         self.path = path
         self.reason = reason
+        self.mayBeWhole = mayBeWhole
     }
 }
 

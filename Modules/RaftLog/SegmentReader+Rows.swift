@@ -255,10 +255,13 @@ extension SegmentReader {
                 (first, last) = (gap.first, gap.last)
                 reason = "neither its row nor what could tell it can be read"
             }
-            if !isLostForEver(row, in: span) { reason = "reading its row has failed" }
+            let mayBeWhole = !isLostForEver(row, in: span)
+            if mayBeWhole { reason = "reading its row has failed" }
             let end = try rows(from: last, count: 1, in: span)[0]
             let path = source(span, "entries").path
-            return .entryDamaged(DamagedEntry(end, from: first, path: path, reason: reason))
+            return .entryDamaged(
+                DamagedEntry(end, from: first, path: path, reason: reason, mayBeWhole: mayBeWhole)
+            )
         } catch { return error }
     }
 

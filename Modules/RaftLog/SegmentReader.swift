@@ -98,6 +98,10 @@ struct SegmentReader {
         _ source: Source,
         _ error: RaftLogError
     ) -> RaftLogError {
+        if case .disk(let failure) = error, failure.isUnreadable {
+            let entry = DamagedEntry(row, path: source.path, reason: "\(failure)", mayBeWhole: true)
+            return .entryDamaged(entry)
+        }
         guard case .damaged(let path, let reason) = error,
             takesMissingForDamage || files.store.kind(of: path) != nil
         else {
@@ -121,7 +125,7 @@ struct SegmentReader {
             } catch { failure = error }
             return filled
         }
-        if let failure { try readingGroup { () throws(DiskError) in throw failure } }
+        if let failure { try reading { () throws(DiskError) in throw failure } }
         guard filled == count else { throw damaged(source.path, "ends early") }
     }
 
@@ -392,7 +396,7 @@ struct SegmentReader {
             if !isInside {
                 let source = source
                 let wanted = ahead ? Self.bytesMax : count
-                bytes = try readingGroup { () throws(DiskError) in
+                bytes = try reading { () throws(DiskError) in
                     try source.open().read(wanted, at: position)
                 }
                 start = position
