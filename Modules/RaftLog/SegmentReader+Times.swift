@@ -76,6 +76,11 @@ extension SegmentReader {
                 let found = rows.first { row in
                     row.isBatch && row.maxTimestamp >= timestamp && row.nextOffset > offset
                 }
+                // A row that the disk refuses to read may be the one.
+                for row in rows.prefix(while: { $0.index != found?.index })
+                where row.flags.contains(.lost) && !isLostForEver(row, in: span) {
+                    throw lost(row, in: span)
+                }
                 if let found { return .found(found) }
                 rowsLeft -= rows.count
                 // An offset tells where to go on, so there must be records in between.
