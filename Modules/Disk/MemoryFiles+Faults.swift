@@ -16,12 +16,14 @@ struct MemoryRandom: RandomNumberGenerator {
 }
 
 extension MemoryFiles {
-    /// A call that shall fail, once.
+    /// A call that shall fail.
     struct Fault {
         var operation: DiskError.Operation?
         var path: String
         var code: Int32
         var skip: Int
+        /// How many reads fail in a row; other calls fail once.
+        var times = 1
 
         func matches(_ operation: DiskError.Operation, _ path: String) -> Bool {
             (self.operation == nil || self.operation == operation)
@@ -82,10 +84,17 @@ extension MemoryFiles {
         }
     }
 
-    /// Lets a read fail once: the first one whose path contains `path`, after `skip` others.
-    public func failRead(path: String = "", skip: Int = 0, code: Int32 = EIO) {
-        change { $0.faults.append(Fault(operation: .read, path: path, code: code, skip: skip)) }
+    /// Lets reads fail: the first `times` whose path contains `path`, after `skip` others.
+    public func failRead(path: String = "", skip: Int = 0, times: Int = 1, code: Int32 = EIO) {
+        let fault = Fault(operation: .read, path: path, code: code, skip: skip, times: times)
+        change { $0.faults.append(fault) }
     }
+
+    /// How many reads there were, failed ones too.
+    public var readCount: Int { peek { $0.reads } }
+
+    /// Whether some file has a sector that cannot be read.
+    public var hasBadSector: Bool { peek { $0.inodes.values.contains { $0.unreadable != nil } } }
 
     /// Limits what all files together may hold; nil takes the limit away.
     ///
@@ -265,11 +274,14 @@ extension MemoryFiles.State {
 extension MemoryFiles.State {
     /// Fails when a fault says so.
     mutating func checkRead(_ path: String) throws(DiskError) {
+        reads += 1
         for slot in faults.indices
         where faults[slot].operation == .read && faults[slot].matches(.read, path) {
             faults[slot].skip -= 1
             guard faults[slot].skip < 0 else { continue }
-            throw DiskError(.read, path, faults.remove(at: slot).code)
+            faults[slot].times -= 1
+            let fault = faults[slot].times > 0 ? faults[slot] : faults.remove(at: slot)
+            throw DiskError(.read, path, fault.code)
         }
     }
 

@@ -21,6 +21,7 @@ public final class MemoryFiles: FileStore {
         var life = 0
         var changes = 0
         var faults: [Fault] = []
+        var reads = 0
         var betrayal: Betrayal?
         var lostWrites: [String] = []
         var cutAt: Int?

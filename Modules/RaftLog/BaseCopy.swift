@@ -309,7 +309,15 @@ extension LogDirectory {
             }
             return CopiedBatches(bytes: [], lost: lost, mark: mark, learntEnd: learntEnd)
         }
-        read(group, until: { $0.written.nextOffset >= below }, body, completion: completion)
+        let checked = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> CopiedBatches in
+            let copied = try body(reader)
+            guard copied.lost != nil else { return copied }
+            // Records are left out only if the disk gives all that it has of them.
+            return try strictly(reader.files.store) { files throws(RaftLogError) in
+                try body(reader.through(files))
+            }
+        }
+        read(group, until: { $0.written.nextOffset >= below }, checked, completion: completion)
     }
 }
 

@@ -392,7 +392,14 @@ extension SegmentReader {
         guard let span = view.span(holding: index) else { throw .outOfRange }
         var (chosen, size, next): ([EntryRow], Int, LogIndex) = ([], 0, index)
         let count = min(1024, Int(clamping: last - index + 1))
-        for row in try rows(from: index, count: count, in: span) {
+        var rows = try rows(from: index, count: count, in: span)
+        if let row = rows.first(where: { $0.flags.contains(.lost) }), isLostForEver(row, in: span) {
+            // The disk may have refused the batches of which damaged rows are made again.
+            rows = try strictly(files.store) { files throws(RaftLogError) in
+                try through(files).rows(from: index, count: count, in: span)
+            }
+        }
+        for row in rows {
             if row.flags.contains(.lost), !isLostForEver(row, in: span) {
                 throw lost(row, in: span)
             }

@@ -17,7 +17,10 @@ extension LogDirectory {
         }
         var logs: [GroupLog] = []
         for store in stores.sorted(by: { $0.directory < $1.directory }) {
-            logs.append(try groupLog(store))
+            let log = try refusedReads.watch(writer.files) { files throws(RaftLogError) in
+                try groupLog(store, segmentsAtStart(store).through(files))
+            }
+            logs.append(log)
         }
         return logs.sorted { $0.identity.group < $1.identity.group }
     }
@@ -28,17 +31,20 @@ extension LogDirectory {
     /// - Throws: `unknownGroup` when it was not created or is deleted.
     public func newGroupLog(_ group: RaftGroupID) throws(RaftLogError) -> GroupLog {
         guard let store = writer.store(of: group) else { throw .unknownGroup(group) }
-        return try groupLog(store)
+        return try groupLog(store, segmentsAtStart(store))
     }
 
-    private func groupLog(_ store: GroupStore) throws(RaftLogError) -> GroupLog {
+    private func groupLog(
+        _ store: GroupStore,
+        _ reader: SegmentReader
+    ) throws(RaftLogError) -> GroupLog {
         let log = GroupLog(
             store: store,
             in: directoryID,
             tails: tails[shards.shard(of: store.identity.group)],
             entryBytesMax: writer.options.entryBytesMax
         )
-        try log.load(segmentsAtStart(store))
+        try log.load(reader)
         return log
     }
 }

@@ -68,10 +68,20 @@ extension LogDirectory {
     /// - Throws: `damaged` if the log does not reach back to any that is whole; its
     ///   ``RaftLogError/mayBeWhole`` says whether the disk has refused to read one.
     public func loadState(of log: GroupLog) throws(RaftLogError) -> StatePoint? {
+        try refusedReads.watch(writer.files) { disk throws(RaftLogError) in
+            try loadState(of: log, from: disk)
+        }
+    }
+
+    private func loadState(
+        of log: GroupLog,
+        from disk: any FileStore
+    ) throws(RaftLogError) -> StatePoint? {
         let group = log.identity.group
         guard let store = writer.store(of: group) else { throw .unknownGroup(group) }
-        let reader = segmentsAtStart(store)
-        let (start, files) = (reader.view.start, statePoints(store))
+        let reader = segmentsAtStart(store).through(disk)
+        let (start, identity) = (reader.view.start, reader.view.identity)
+        let files = StatePointFiles(directory: store.directory, identity: identity, files: disk)
         let installed = reader.view.snapshot?.point.index ?? 0
         let recent = try files.recent.indexes().map { ($0, files.recent) }
         let saved = recent + (try files.indexes().map { ($0, files) })
@@ -89,11 +99,22 @@ extension LogDirectory {
                 guard error.isDamage else { throw error }
             }
         }
-        if let snapshot = try loadSnapshot(group), let mark = reader.view.snapshot {
+        if let snapshot = try loadSnapshot(of: reader.view, disk), let mark = reader.view.snapshot {
             return StatePoint(point: mark.point, state: snapshot.data.copyBytes())
         }
         guard start.index > 0 else { return nil }
         throw refusal ?? Self.firstStateMissing(reader.view)
+    }
+
+    func loadSnapshot(of view: GroupView, _ files: any FileStore) throws(RaftLogError) -> Snapshot?
+    {
+        guard let mark = view.snapshot else { return nil }
+        var snapshot = try SnapshotFile.read(mark, view.identity, in: view.directory, files)
+        guard let state = SnapshotState(snapshot.data) else {
+            throw .damaged(path: view.directory, reason: "the snapshot is of another version")
+        }
+        snapshot.data = Payload(state.state)
+        return snapshot
     }
 
     private static func firstStateMissing(_ view: GroupView) -> RaftLogError {

@@ -32,6 +32,7 @@ public final class LogDirectory: Sendable {
     /// An older copy that lacks anything has a lower one than ``framesWritten`` was.
     public let framesFound: UInt64
     let writer: LogWriter
+    let refusedReads: RefusedReads
     private let lock: any DirectoryLock
     private let files: any FileStore
     private let options: RaftLogOptions
@@ -49,9 +50,8 @@ public final class LogDirectory: Sendable {
         writer: LogWriter,
         shards: ShardMap,
         tails: [TailCache]?,
-        damage: String?,
-        setAside: [String],
-        hasTornEnd: Bool
+        recovered: RecoveredState,
+        refusedReads: RefusedReads
     ) {
         directoryID = directory.id
         cluster = directory.cluster
@@ -59,9 +59,10 @@ public final class LogDirectory: Sendable {
         self.path = path
         self.lock = lock
         self.writer = writer
-        self.damage = damage
-        self.setAside = setAside
-        self.hasTornEnd = hasTornEnd
+        self.refusedReads = refusedReads
+        damage = recovered.damage
+        setAside = recovered.setAside
+        hasTornEnd = recovered.hasTornEnd
         // Nothing was written yet.
         framesFound = writer.framesWritten.load(ordering: .relaxed)
         files = writer.files
@@ -124,16 +125,16 @@ public final class LogDirectory: Sendable {
             throw error.isHeldByAnother ? .locked(path: path) : .disk(error)
         }
         let directory = try identify(path, files, cluster, &random)
-        let recovery = Recovery(
-            root: path,
-            directory: directory,
-            files: files,
-            options: options,
-            progress: progress
-        )
-        let recovered = try recovery.run()
-        let (damage, hasTornEnd) = (recovered.damage, recovered.hasTornEnd)
-        let setAside = recovered.setAside
+        let refusedReads = try RefusedReads(in: path, files)
+        let recovered = try refusedReads.watch(files) { files throws(RaftLogError) in
+            try Recovery(
+                root: path,
+                directory: directory,
+                files: files,
+                options: options,
+                progress: progress
+            ).run()
+        }
         let log = LogWriter(
             root: path,
             id: directory.id,
@@ -156,9 +157,8 @@ public final class LogDirectory: Sendable {
             writer: log,
             shards: shards,
             tails: first?.tails,
-            damage: damage,
-            setAside: setAside,
-            hasTornEnd: hasTornEnd
+            recovered: recovered,
+            refusedReads: refusedReads
         )
         let groups = try opened.logs(ofShard: 0)
         log.begin(removing: recovered.graves)
@@ -483,13 +483,6 @@ extension LogDirectory {
     /// The newest snapshot of a group, its data the state machine's bytes alone; blocks.
     public func loadSnapshot(_ group: RaftGroupID) throws(RaftLogError) -> Snapshot? {
         guard let store = writer.store(of: group) else { throw .unknownGroup(group) }
-        let view = store.view.withLock { $0 }
-        guard let mark = view.snapshot else { return nil }
-        var snapshot = try SnapshotFile.read(mark, view.identity, in: store.directory, files)
-        guard let state = SnapshotState(snapshot.data) else {
-            throw .damaged(path: store.directory, reason: "the snapshot is of another version")
-        }
-        snapshot.data = Payload(state.state)
-        return snapshot
+        return try loadSnapshot(of: store.view.withLock { $0 }, files)
     }
 }

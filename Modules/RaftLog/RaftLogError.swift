@@ -100,6 +100,8 @@ public enum RaftLogError: Error, Equatable, Sendable {
     /// The write-ahead log is damaged, and the disk has no room for what it holds; so many bytes
     /// are missing.
     case noRoomToRecover(path: String, bytes: UInt64)
+    /// The disk has refused a read at a start; a file at `consent` lets the next one go on.
+    case readRefused(DiskError, consent: String)
     /// The file system of a data directory does not say how much room it has.
     case roomUnknown(path: String)
     /// No such group.
@@ -180,6 +182,12 @@ extension RaftLogError: CustomStringConvertible {
             the write-ahead log in \(path) is damaged, and the disk has no room for what it holds: \
             free at least \((bytes >> 20) + 1) MiB on that file system, outside of this directory, \
             and start again; nothing is lost by waiting
+            """
+        case .readRefused(let error, let consent):
+            """
+            \(error); nothing was given up: start again when the disk works. If that place is bad \
+            for ever, create the empty file \(consent): then the next start counts what it cannot \
+            read as lost
             """
         case .roomUnknown(let path):
             """

@@ -60,7 +60,7 @@ extension SegmentReader {
             guard next == 0 || next > offset else { continue }
             var index = max(span.first, view.start.index + 1)
             if offset > span.firstOffset {
-                index = max(index, try self.index(endingAfter: offset, in: span))
+                index = max(index, try self.index(endingAfter: offset, in: span, isFinal: true))
             }
             while index <= span.last {
                 let block = (index - span.first) / SegmentTimes.blockRows

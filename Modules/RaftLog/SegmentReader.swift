@@ -187,15 +187,21 @@ struct SegmentReader {
     }
 
     /// The first entry of a segment whose records end after `offset`; the last one if none does.
+    ///
+    /// - Parameter isFinal: whether nobody checks the answer; then a refused row is an error.
     func index(
         endingAfter offset: Offset,
-        in span: GroupView.Span
+        in span: GroupView.Span,
+        isFinal: Bool = false
     ) throws(RaftLogError) -> LogIndex {
         // Offsets grow from row to row: a binary search finds the first row that ends after it.
         var (low, high) = (span.first, span.last)
         while low < high {
             let middle = low + (high - low) / 2
             let row = try rows(from: middle, count: 1, in: span)
+            if isFinal, row[0].flags.contains(.lost), !isLostForEver(row[0], in: span) {
+                throw lost(row[0], in: span)
+            }
             if row[0].nextOffset > offset { high = middle } else { low = middle + 1 }
         }
         return low

@@ -106,6 +106,10 @@ final class Harness {
         self.files = files
         self.options = options
         var random = SeededRandom(1)
+        // As an operator does who knows that the errors will not pass.
+        if files.hasBadSector {
+            _ = try files.open("\(Self.root)/\(RefusedReads.consentName)", .create)
+        }
         let failure = failure
         let (directory, found) = try LogDirectory.open(
             path: Self.root,

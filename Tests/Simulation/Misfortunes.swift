@@ -137,9 +137,14 @@ extension Simulation {
 
     private func startFailed(_ place: Int, _ error: any Error) {
         let host = hosts[place]
-        if case .disk(let failure)? = error as? RaftLogError {
+        var failure: DiskError?
+        switch error as? RaftLogError {
+        case .disk(let found)?, .readRefused(let found, _)?: failure = found
+        default: break
+        }
+        if let failure {
             // A fault that was waiting struck while the log was recovered.
-            host.failedReadings += failure.isUnreadable ? 1 : 0
+            host.failedReadings += failure.isUnreadable && !host.files.isCut ? 1 : 0
             if host.failedReadings < 3 {
                 let isPowerCut = host.files.isCut && !host.diesInCall
                 host.files.restart(after: isPowerCut ? randomLoss() : .nothing)

@@ -128,6 +128,8 @@ final class SimulatedHost {
         var random = random.split()
         var logOptions = Self.logOptions
         if keepsEndOfLog { logOptions.walKeptBytes = 64 << 10 }
+        // As an operator does who knows that the errors will not pass.
+        if files.hasBadSector { _ = try? files.open("/data/accept-read-errors", .create) }
         let (directory, first) = try LogDirectory.open(
             path: "/data",
             files: files,
