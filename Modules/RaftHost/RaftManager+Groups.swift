@@ -12,7 +12,7 @@ extension RaftManager {
     ///
     /// - Parameter progress: called for every hundredth entry that is read. One log alone can take
     ///   longer than systemd waits without news.
-    /// - Throws: `alreadyRunning`, or `storage` if the disk fails or refuses to read an only copy.
+    /// - Throws: `alreadyRunning`, or `storage` if the disk fails or refuses a read.
     public func recover(
         _ log: GroupLog,
         stateMachine: any StateMachine,
@@ -37,31 +37,8 @@ extension RaftManager {
             // A process may have ended before it had done this.
             forgetRecords(of: replica)
         } catch {
-            // The next saved state would lack for ever what the disk may give at the next start.
-            if log.isSoleVoter, error.mayBeWhole { throw Self.refusal(of: log, error) }
             guard case .damaged(let path, let reason) = error else { throw .storage("\(error)") }
             runSilent(log, stateMachine, "\(path): \(reason)")
-        }
-    }
-
-    /// What a start ends with if the disk refuses to read an only copy.
-    private static func refusal(of log: GroupLog, _ error: RaftLogError) -> RaftHostError {
-        let (identity, cause) = (log.identity, Self.cause(of: error))
-        return .storage(
-            """
-            the disk refuses to read the only copy of Raft group \(identity.group) \
-            (\(identity.topicName)-\(identity.partition)): \(cause). It may be whole: look at the \
-            disk and start again; if it lasts, see martlet-operations(7)
-            """
-        )
-    }
-
-    /// The file and the reason of a refused read, without the word "damaged".
-    private static func cause(of error: RaftLogError) -> String {
-        switch error {
-        case .damaged(_, let reason): reason
-        case .entryDamaged(let entry): "entry \(entry.index) in \(entry.path): \(entry.reason)"
-        default: "\(error)"
         }
     }
 
@@ -79,7 +56,7 @@ extension RaftManager {
         for stateMachine: any StateMachine
     ) throws(RaftLogError) -> StatePoint? {
         do throws(RaftLogError) { return try storage(of: log).log.loadState(of: log) } catch {
-            guard case .damaged = error, !error.mayBeWhole, log.isSoleVoter,
+            guard case .damaged = error, log.isSoleVoter,
                 let blank = stateMachine.blankState(
                     after: log.firstIndex - 1,
                     at: log.entriesStartOffset,
@@ -119,10 +96,10 @@ extension RaftManager {
                 from: replayed.applied + 1,
                 to: commit,
                 headersOnly: !stateMachine.wantsPayloadAtRecovery,
+                isOnlyCopy: log.isSoleVoter,
                 passes: { row, entry in
                     let isKnown = row.type == .normal || row.index <= log.confIndex
-                    guard log.isSoleVoter, isKnown, !entry.mayBeWhole, stateMachine.lost(row)
-                    else { return false }
+                    guard log.isSoleVoter, isKnown, stateMachine.lost(row) else { return false }
                     replayed.damaged.append(entry)
                     last = row
                     return true
@@ -151,7 +128,6 @@ extension RaftManager {
         } catch {
             guard case .entryDamaged(let entry) = error else { throw error }
             guard !log.isSoleVoter else {
-                if entry.mayBeWhole { throw error }
                 throw .damaged(path: entry.path, reason: "entry \(entry.index): \(entry.reason)")
             }
             replayed.damaged.append(entry)

@@ -142,6 +142,12 @@ extension Replica {
     /// Sends a blank state if no whole one can be had: the records are whole.
     private func firstStateFailed(_ error: RaftLogError) {
         guard !isStopped, !isSuspect else { return log.finishRead(of: nil) }
+        if error.mayBeWhole {
+            // Consensus asks again, and then the disk or another leader may give the real one.
+            noteFirstStateDamage("\(error)")
+            _ = findsWholeFirstState()
+            return log.finishRead(of: nil)
+        }
         if case .damaged = error {
             noteFirstStateDamage("\(error)")
             if findsWholeFirstState() { return log.finishRead(of: nil) }
@@ -150,8 +156,6 @@ extension Replica {
             log.finishRead(of: nil)
             return readFailed(error)
         }
-        // Consensus asks again, and then the disk may give the real one.
-        guard !error.mayBeWhole else { return log.finishRead(of: nil) }
         LogLines.blankState(of: id, error, manager.logger)
         log.finishRead(of: blank)
     }

@@ -65,8 +65,7 @@ extension LogDirectory {
     /// The newest state that is saved for a log and committed; nil if it is none but the first.
     ///
     /// - Thread: meant for the start; blocks.
-    /// - Throws: `damaged` if the log does not reach back to any that is whole; its
-    ///   ``RaftLogError/mayBeWhole`` says whether the disk has refused to read one.
+    /// - Throws: `damaged` if the log does not reach back to any that is whole; `readRefused`.
     public func loadState(of log: GroupLog) throws(RaftLogError) -> StatePoint? {
         try refusedReads.watch(writer.files) { disk throws(RaftLogError) in
             try loadState(of: log, from: disk)
@@ -85,13 +84,10 @@ extension LogDirectory {
         let installed = reader.view.snapshot?.point.index ?? 0
         let recent = try files.recent.indexes().map { ($0, files.recent) }
         let saved = recent + (try files.indexes().map { ($0, files) })
-        var refusal: RaftLogError?
         for (index, files) in saved.sorted(by: { $0.0 > $1.0 }) where index <= log.hardState.commit
         {
             guard index >= start.index, index > installed else { break }
-            guard let (found, _) = try files.read(index, refused: { refusal = $0 }) else {
-                continue
-            }
+            guard let (found, _) = try files.read(index) else { continue }
             do throws(RaftLogError) {
                 if try found.point == place(after: index, reader) { return found }
             } catch {
@@ -103,7 +99,7 @@ extension LogDirectory {
             return StatePoint(point: mark.point, state: snapshot.data.copyBytes())
         }
         guard start.index > 0 else { return nil }
-        throw refusal ?? Self.firstStateMissing(reader.view)
+        throw Self.firstStateMissing(reader.view)
     }
 
     func loadSnapshot(of view: GroupView, _ files: any FileStore) throws(RaftLogError) -> Snapshot?
@@ -152,16 +148,20 @@ extension LogDirectory {
         guard let store = writer.store(of: group) else {
             return completion(.failure(.unknownGroup(group)))
         }
-        let files = statePoints(store)
+        let directory = store.directory
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> StatePoint in
-            let start = reader.view.start
-            var refusal: RaftLogError?
-            let found = try files.read(start.index, refused: { refusal = $0 })?.0
-            if let found, found.point == start { return found }
-            guard let mark = reader.view.snapshot, mark.point == start,
-                let snapshot = try self.loadSnapshot(group)
-            else { throw refusal ?? Self.firstStateMissing(reader.view) }
-            return StatePoint(point: start, state: snapshot.data.copyBytes())
+            let (view, identity) = (reader.view, reader.view.identity)
+            // A damaged state may be replaced by a blank one; a refused one must not be.
+            return try strictly(reader.files.store) { disk throws(RaftLogError) in
+                let files = StatePointFiles(directory: directory, identity: identity, files: disk)
+                if let (found, _) = try files.read(view.start.index), found.point == view.start {
+                    return found
+                }
+                guard view.snapshot?.point == view.start,
+                    let snapshot = try self.loadSnapshot(of: view, disk)
+                else { throw Self.firstStateMissing(view) }
+                return StatePoint(point: view.start, state: snapshot.data.copyBytes())
+            }
         }
         read(group, on: writer.background, until: { _ in true }, body, completion: completion)
     }

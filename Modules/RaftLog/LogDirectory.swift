@@ -353,36 +353,6 @@ extension LogDirectory {
         read(group, until: isEnough, body, completion: completion)
     }
 
-    /// Calls `body` with every entry of `from ... to`, read from disk; blocks.
-    ///
-    /// - Thread: meant for the start, before the loops run; everything recovered is in segments.
-    /// - Parameters:
-    ///   - headersOnly: batches are cut to their first 61 bytes, which are only held against their
-    ///     rows; but for control batches, which are always whole.
-    ///   - passes: whether to go on behind an entry that is damaged; by default `entryDamaged` is
-    ///     thrown.
-    ///   - marked: learns of entries of which only the header is needed, and right, while the rest
-    ///     was found to be damaged at some time.
-    public func scan(
-        _ group: RaftGroupID,
-        from: LogIndex,
-        to: LogIndex,
-        headersOnly: Bool,
-        passes: (EntryRow, DamagedEntry) -> Bool = { _, _ in false },
-        marked: (DamagedEntry) -> Void = { _ in },
-        body: (EntryRow, [UInt8]) -> Void
-    ) throws(RaftLogError) {
-        guard let store = writer.store(of: group) else { throw .unknownGroup(group) }
-        try segmentsAtStart(store).scan(
-            from: from,
-            through: to,
-            headersOnly: headersOnly,
-            passes: passes,
-            marked: marked,
-            body
-        )
-    }
-
     /// Reads a group's files, after a flush when the segments do not reach far enough yet.
     ///
     /// - Parameter executor: by default the thread that reads the group's segments for others;

@@ -123,7 +123,6 @@ extension RaftLogError {
     public var mayBeWhole: Bool {
         switch self {
         case .disk(let failure): failure.isUnreadable
-        case .damaged(_, let reason): reason.hasPrefix("read")
         case .entryDamaged(let entry), .baseDamaged(let entry): entry.mayBeWhole
         default: false
         }

@@ -20,7 +20,7 @@ struct RefusedReads: Sendable {
     static let consentName = "accept-read-errors"
 
     private let consent: String
-    private let areAccepted: Bool
+    let areAccepted: Bool
 
     /// Uses up the operator's consent, if a data directory has it.
     init(in root: String, _ files: any FileStore) throws(RaftLogError) {

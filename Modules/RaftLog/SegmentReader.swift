@@ -350,10 +350,10 @@ struct SegmentReader {
     ) throws(RaftLogError) -> DamagedEntry {
         let path = source(span, "log").path
         guard try stored(from: row.index, count: 1, in: span)[0] != nil else {
-            let reason =
-                isLostForEver(row, in: span)
-                ? "its payload is wrong, and its row cannot be read" : "reading its row has failed"
-            throw .entryDamaged(DamagedEntry(row, path: path, reason: reason))
+            let reason = "its payload is wrong, and its row cannot be read"
+            let mayBeWhole = !isLostForEver(row, in: span)
+            let entry = DamagedEntry(row, path: path, reason: reason, mayBeWhole: mayBeWhole)
+            throw .entryDamaged(entry)
         }
         let reason = "its payload was found to be wrong before"
         return DamagedEntry(row, path: path, reason: reason)

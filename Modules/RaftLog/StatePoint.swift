@@ -126,12 +126,7 @@ struct StatePointFiles {
     }
 
     /// Reads a state point and the bytes of its file; nil when it is not whole.
-    ///
-    /// - Parameter refused: is called if it is nil only because the disk has refused the read.
-    func read(
-        _ index: LogIndex,
-        refused: (RaftLogError) -> Void = { _ in }
-    ) throws(RaftLogError) -> (StatePoint, file: [UInt8])? {
+    func read(_ index: LogIndex) throws(RaftLogError) -> (StatePoint, file: [UInt8])? {
         do throws(RaftLogError) {
             let path = path(index)
             let bytes = try readingGroup { () throws(DiskError) in
@@ -143,7 +138,6 @@ struct StatePointFiles {
             return (StatePoint(point: point, state: snapshot.data.copyBytes()), bytes)
         } catch {
             guard case .damaged = error else { throw error }
-            if error.mayBeWhole { refused(error) }
             return nil
         }
     }

@@ -442,7 +442,7 @@ import Testing
         let path = try #require(host.files.paths.first { $0.hasSuffix(".log") })
         host.files.breakSector(of: path, at: 0)
         let error = #expect(throws: RaftHostError.self) { try cluster.start(host) }
-        #expect(error?.description.contains("refuses to read the only copy") == true)
+        #expect(error?.description.contains("accept-read-errors") == true)
         cluster.kill(host)
         // The bad sector moves behind the end of the file.
         host.files.breakSector(of: path, at: 1 << 30)

@@ -1,0 +1,44 @@
+import Disk
+public import Model
+
+extension LogDirectory {
+    /// Calls `body` with every entry of `from ... to`, read from disk; blocks.
+    ///
+    /// - Thread: meant for the start, before the loops run; everything recovered is in segments.
+    /// - Parameters:
+    ///   - headersOnly: batches are cut to their first 61 bytes, which are only held against their
+    ///     rows; but for control batches, which are always whole.
+    ///   - isOnlyCopy: whether a read that the disk refuses ends the start with `readRefused`.
+    ///   - passes: whether to go on behind an entry that is damaged; by default `entryDamaged` is
+    ///     thrown.
+    ///   - marked: learns of entries of which only the header is needed, and right, while the rest
+    ///     was found to be damaged at some time.
+    public func scan(
+        _ group: RaftGroupID,
+        from: LogIndex,
+        to: LogIndex,
+        headersOnly: Bool,
+        isOnlyCopy: Bool = false,
+        passes: (EntryRow, DamagedEntry) -> Bool = { _, _ in false },
+        marked: (DamagedEntry) -> Void = { _ in },
+        body: (EntryRow, [UInt8]) -> Void
+    ) throws(RaftLogError) {
+        guard let store = writer.store(of: group) else { throw .unknownGroup(group) }
+        let reader = segmentsAtStart(store)
+        func scan(_ reader: SegmentReader) throws(RaftLogError) {
+            try reader.scan(
+                from: from,
+                through: to,
+                headersOnly: headersOnly,
+                passes: { (refusedReads.areAccepted || !$1.mayBeWhole) && passes($0, $1) },
+                marked: marked,
+                body
+            )
+        }
+        // Another copy waits for a repair. An only copy would go on without these entries for ever.
+        guard isOnlyCopy else { return try scan(reader) }
+        try refusedReads.watch(writer.files) { files throws(RaftLogError) in
+            try scan(reader.through(files))
+        }
+    }
+}
