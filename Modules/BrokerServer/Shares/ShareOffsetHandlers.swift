@@ -128,16 +128,17 @@ extension ShareOffsetHandlers {
         _ summary: Result<ShareGroupSummary, KafkaError>,
         _ request: KafkaRequest
     ) -> Result<[(name: String, partitions: [Int32])], KafkaError> {
+        // Of a group that does not exist the client hears that it has no offsets.
+        if case .failure(let error) = summary, error != .groupIDNotFound { return .failure(error) }
         guard let topics = asked.topics else {
+            guard case .success(let summary) = summary else { return .success([]) }
             let (metadata, access) = (request.connection.broker.metadata, request.access)
-            return summary.map { summary in
+            return .success(
                 summary.topics.compactMap { metadata.topic($0) }
                     .filter { access.sees(.topic($0.name.text)) }
                     .map { ($0.name.text, $0.partitions.map(\.partition.rawValue)) }
-            }
+            )
         }
-        // Of a group that does not exist the client hears that it has no offsets.
-        if case .failure(let error) = summary, error != .groupIDNotFound { return .failure(error) }
         return .success(topics.map { ($0.topicName, $0.partitions) })
     }
 

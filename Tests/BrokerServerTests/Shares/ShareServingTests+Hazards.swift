@@ -172,6 +172,16 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a group that does not exist has no offsets, which is no error`() async throws {
+        let (broker, client) = try await startWithCoordinator()
+        let request = ShareRequests.describe("g", nil)
+        typealias Response = DescribeShareGroupOffsetsResponse
+        let answer = try await client.call(.describeShareGroupOffsets, 1, request, Response.self)
+        #expect(answer.groups.map(\.errorCode) == [0])
+        #expect(answer.groups.map(\.topics.count) == [0])
+        try await broker.stop()
+    }
+
     @Test func `offsets under a name that no coordinator knows can be deleted`() async throws {
         let (broker, client) = try await startWithCoordinator()
         #expect(try await ShareMember("1", broker).fetch().count == 2)
