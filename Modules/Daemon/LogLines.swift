@@ -3,6 +3,10 @@ import Systemd
 
 /// The daemon's own events; text, level and id stand here and nowhere else.
 enum LogLines {
+    static func stillStarting(_ status: String, _ logger: Logger) {
+        logger.info("still \(status)")
+    }
+
     static func ready(_ name: String, _ introduction: String?, _ logger: Logger) {
         let rest = introduction.map { ": \($0)" } ?? ""
         logger.notice("\(name) is ready\(rest)", metadata: id(.daemonReady))

@@ -25,6 +25,8 @@ enum DaemonPhase: Equatable, Sendable {
 final class Supervisor: Sendable {
     /// How much more time is asked for while start or stop makes progress.
     static let moreTime = Duration.seconds(30)
+    /// The time between two entries about a start that goes on.
+    static let startReportInterval = Duration.seconds(10)
 
     private struct State {
         var phase: DaemonPhase
@@ -34,6 +36,8 @@ final class Supervisor: Sendable {
         var note: String?
         /// Looks that come sooner than others.
         var earlyLooks = 0
+        /// The first look at the start, or the last one that wrote about it.
+        var startSilentSince: ContinuousClock.Instant?
     }
 
     private let notifier: any ServiceNotifier
@@ -129,6 +133,19 @@ final class Supervisor: Sendable {
         // Before the service is up there is nobody whose answer would be missed.
         if phase.isAnswering { probe() }
         sendStatus()
+        reportLongStart(now)
+    }
+
+    /// STATUS is not kept, and without systemd nobody sees it: a long start would look like a hang.
+    private func reportLongStart(_ now: ContinuousClock.Instant) {
+        let text = state.withLock { state -> String? in
+            guard case .starting = state.phase else { return nil }
+            let since = state.startSilentSince ?? now
+            let isDue = since.duration(to: now) >= Self.startReportInterval
+            state.startSilentSince = isDue ? now : since
+            return isDue ? line(state) : nil
+        }
+        if let text { LogLines.stillStarting(text, logger) }
     }
 
     /// One entry when a stall begins or spreads, none while it lasts, one when it is over.

@@ -116,6 +116,24 @@ import Testing
         )
     }
 
+    @Test func `a long start tells the journal every ten seconds how far it is`() {
+        let recorder = Recorder()
+        let supervisor = recorder.supervisor(registry, watchdog: nil)
+        supervisor.enter(.starting("log recovery"))
+        for second in 0..<25 {
+            registry.step("read \(second) of 64 MiB")
+            supervisor.look(now: start + .seconds(second))
+        }
+        supervisor.enter(.serving)
+        supervisor.look(now: start + .seconds(60))
+        #expect(
+            recorder.events.filter { $0.hasPrefix("info: ") } == [
+                "info: still starting: log recovery: read 10 of 64 MiB",
+                "info: still starting: log recovery: read 20 of 64 MiB",
+            ]
+        )
+    }
+
     @Test func `the report of a stall says what every part and thread does`() throws {
         let metrics = MetricsRegistry()
         metrics.gauge(.walQueueDepth).set(3)

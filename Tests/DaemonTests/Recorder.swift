@@ -34,7 +34,7 @@ final class Recorder: ServiceNotifier, Sendable {
 
     /// Without what comes at times of its own.
     var story: [String] {
-        let regular = ["STATUS=", "WATCHDOG=1", "EXTEND_TIMEOUT_USEC="]
+        let regular = ["STATUS=", "WATCHDOG=1", "EXTEND_TIMEOUT_USEC=", "info: still starting"]
         return events.filter { event in !regular.contains { event.hasPrefix($0) } }
     }
 }
