@@ -24,6 +24,8 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
         case truncate
         /// Asking for a file's size.
         case size
+        /// Asking what lies under a path.
+        case stat
         /// Giving a file another name.
         case rename
         /// Removing a file or an empty directory.
@@ -79,6 +81,9 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
 
     /// Whether there is nothing under the path.
     public var isMissing: Bool { code == ENOENT }
+
+    /// Whether the user may not enter a directory on the way to the path.
+    public var isOutOfReach: Bool { operation == .stat && code == EACCES }
 
     /// Whether the medium could not give back what is stored there.
     public var isUnreadable: Bool { operation == .read && code == EIO }

@@ -31,6 +31,10 @@ public protocol FileStore: Sendable {
     func list(_ directory: String) throws(DiskError) -> [String]
     /// What lies under a path; nil when nothing does or when it cannot be told.
     func kind(of path: String) -> FileKind?
+    /// The same, but it fails when that cannot be told.
+    ///
+    /// For those who give up or write over what seems to be missing.
+    func knownKind(of path: String) throws(DiskError) -> FileKind?
     /// How much room the file system of a directory has.
     func room(of directory: String) throws(DiskError) -> DiskRoom
     /// Creates a directory in an existing one; one that exists already is a success.

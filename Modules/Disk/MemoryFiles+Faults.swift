@@ -273,15 +273,15 @@ extension MemoryFiles.State {
 
 extension MemoryFiles.State {
     /// Fails when a fault says so.
-    mutating func checkRead(_ path: String) throws(DiskError) {
-        reads += 1
+    mutating func checkRead(_ path: String, _ call: DiskError.Operation = .read) throws(DiskError) {
+        if call == .read { reads += 1 }
         for slot in faults.indices
-        where faults[slot].operation == .read && faults[slot].matches(.read, path) {
+        where faults[slot].operation == call && faults[slot].matches(call, path) {
             faults[slot].skip -= 1
             guard faults[slot].skip < 0 else { continue }
             faults[slot].times -= 1
             let fault = faults[slot].times > 0 ? faults[slot] : faults.remove(at: slot)
-            throw DiskError(.read, path, fault.code)
+            throw DiskError(call, path, fault.code)
         }
     }
 

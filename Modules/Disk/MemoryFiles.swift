@@ -126,9 +126,13 @@ public final class MemoryFiles: FileStore {
     }
 
     /// What lies under a path.
-    public func kind(of path: String) -> FileKind? {
-        state.withLock { state in
+    public func kind(of path: String) -> FileKind? { try? knownKind(of: path) }
+
+    /// What lies under a path; fails when that cannot be told.
+    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
+        try withState { state throws(DiskError) -> FileKind? in
             guard !state.isDead else { return nil }
+            try state.checkRead(path, .stat)
             switch state.names[path] {
             case .file: return .file
             case .directory: return .directory

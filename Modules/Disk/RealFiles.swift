@@ -44,9 +44,16 @@ public struct RealFiles: FileStore {
     }
 
     /// What lies under a path.
-    public func kind(of path: String) -> FileKind? {
+    public func kind(of path: String) -> FileKind? { try? knownKind(of: path) }
+
+    /// What lies under a path; fails when that cannot be told.
+    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
         var status = stat()
-        guard lstat(path, &status) == 0 else { return nil }
+        guard KernelCalls.finish({ lstat(path, &status) }) == 0 else {
+            let code = errno
+            guard code == ENOENT || code == ENOTDIR else { throw DiskError(.stat, path, code) }
+            return nil
+        }
         switch status.st_mode & S_IFMT {
         case S_IFREG: return .file
         case S_IFDIR: return .directory

@@ -46,6 +46,11 @@ public struct ReservedFiles: FileStore {
     /// What lies under a path.
     public func kind(of path: String) -> FileKind? { files.kind(of: path) }
 
+    /// What lies under a path; fails when that cannot be told.
+    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
+        try files.knownKind(of: path)
+    }
+
     /// How much room there is, the reserve not counted.
     public func room(of directory: String) throws(DiskError) -> DiskRoom {
         try files.room(of: directory)

@@ -54,6 +54,11 @@ public final class StrictFiles: FileStore {
     /// What lies under a path.
     public func kind(of path: String) -> FileKind? { files.kind(of: path) }
 
+    /// What lies under a path; fails when that cannot be told.
+    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
+        try files.knownKind(of: path)
+    }
+
     /// How much room there is.
     public func room(of directory: String) throws(DiskError) -> DiskRoom {
         try files.room(of: directory)

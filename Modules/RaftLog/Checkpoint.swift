@@ -118,7 +118,7 @@ struct Checkpoint: Equatable, Sendable {
         let bytes = encoded(id)
         precondition(bytes.count < Self.bytesMax, "a checkpoint of \(bytes.count) bytes")
         for name in Self.names.filter({ $0 != last }) + [last] {
-            let isNew = files.kind(of: "\(directory)/\(name)") == nil
+            let isNew = try files.knownKind(of: "\(directory)/\(name)") == nil
             let file = try files.open("\(directory)/\(name)", .create)
             // The disk may be unable to read the old content.
             try file.overwrite(bytes, at: 0)
@@ -147,8 +147,9 @@ struct Checkpoint: Equatable, Sendable {
     ) throws(RaftLogError) -> (checkpoint: Checkpoint, name: String)? {
         var newest: (checkpoint: Checkpoint, name: String)?
         var found = false
-        for name in names where files.kind(of: "\(directory)/\(name)") == .file {
+        for name in names {
             let path = "\(directory)/\(name)"
+            guard try files.has(.file, at: path) else { continue }
             let bytes = try reading { () throws(DiskError) -> [UInt8]? in
                 let file = try files.open(path, syncs ? .write : .read)
                 if syncs { try file.sync() }
@@ -185,5 +186,14 @@ func readingGroup<Value>(_ body: () throws(DiskError) -> Value) throws(RaftLogEr
     do throws(RaftLogError) { return try reading(body) } catch {
         guard case .disk(let failure) = error, failure.isUnreadable else { throw error }
         throw .damaged(path: failure.path, reason: "\(failure)")
+    }
+}
+
+extension FileStore {
+    /// Whether a file or a directory is there.
+    ///
+    /// A disk that cannot tell has failed: that may pass, while what counts as missing is given up.
+    func has(_ kind: FileKind, at path: String) throws(RaftLogError) -> Bool {
+        try reading { () throws(DiskError) in try knownKind(of: path) == kind }
     }
 }

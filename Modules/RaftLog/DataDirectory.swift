@@ -59,7 +59,7 @@ struct DataDirectory: Equatable, Sendable {
         _ files: any FileStore
     ) throws(RaftLogError) -> DataDirectory? {
         let path = "\(root)/\(name)"
-        guard files.kind(of: path) == .file else { return nil }
+        guard try files.has(.file, at: path) else { return nil }
         let bytes = try reading { () throws(DiskError) in
             let file = try files.open(path, .read)
             return try file.read(Int(clamping: min(try file.size(), 4096)), at: 0)

@@ -25,7 +25,8 @@ extension GroupStore {
                 }
             if former == nil, segment.logBytes == 0 {
                 let path = SegmentPath.of(directory, segment.first, "log")
-                if writer.context.files.kind(of: path) == nil { try writer.reused.give(to: path) }
+                let isNew = try writer.context.files.knownKind(of: path) == nil
+                if isNew { try writer.reused.give(to: path) }
             }
             prepare(writer, after: written)
             let start = former?.end ?? segment.logBytes

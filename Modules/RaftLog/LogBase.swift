@@ -107,7 +107,7 @@ final class LogBase: Sendable {
         _ files: any FileStore
     ) throws(DiskError) -> [String] {
         var paths: [String] = []
-        guard files.kind(of: group) == .directory else { return [] }
+        guard try files.knownKind(of: group) == .directory else { return [] }
         for name in try files.list(group) {
             let base = BaseName(name).map { $0.index > start }
             guard base ?? (StatePointFiles.index(in: name, copyEnding) != nil) else { continue }
@@ -172,7 +172,7 @@ extension LogBase {
         in group: String,
         _ files: any FileStore
     ) throws(RaftLogError) -> BaseName? {
-        guard files.kind(of: group) == .directory else { return nil }
+        guard try files.has(.directory, at: group) else { return nil }
         let names = try readingGroup { () throws(DiskError) in try files.list(group) }
         return names.compactMap { BaseName($0) }.filter { $0.index == index }
             .max { $0.replaced < $1.replaced }
@@ -187,7 +187,7 @@ private struct BaseParts {
 
     /// Puts the segments together, and checks that the base ends at the offset where it must.
     func view(upTo end: Offset) throws(RaftLogError) -> GroupView {
-        guard files.kind(of: directory) == .directory else {
+        guard try files.has(.directory, at: directory) else {
             throw .damaged(path: directory, reason: FoldedGroup.missingDirectory)
         }
         let names = try readingGroup { () throws(DiskError) in try files.list(directory) }
@@ -269,7 +269,7 @@ private struct BaseParts {
             throw .damaged(path: path, reason: "it does not lead to the next file")
         }
         let log = SegmentPath.of(directory, first, "log")
-        guard files.kind(of: log) == .file else {
+        guard try files.has(.file, at: log) else {
             throw .damaged(path: log, reason: "the file is missing")
         }
         return last

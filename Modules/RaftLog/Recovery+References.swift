@@ -17,7 +17,7 @@ extension Recovery {
             guard let segment = entries[place].segment else { continue }
             if sizes[segment] == nil {
                 let path = SegmentPath.of(directory, segment, "log")
-                let (files, isThere) = (files, files.kind(of: path) == .file)
+                let (files, isThere) = (files, try files.has(.file, at: path))
                 sizes[segment] = try reading { () throws(DiskError) in
                     isThere ? try files.open(path, .read).size() : 0
                 }

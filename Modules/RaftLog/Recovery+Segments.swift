@@ -23,7 +23,7 @@ extension Recovery {
     ) throws(RaftLogError) -> GroupStore {
         var state = folded.state
         let trusted = folded.trusted
-        let hasDirectory = files.kind(of: path) == .directory
+        let hasDirectory = try files.has(.directory, at: path)
         if folded.wasAway, hasDirectory { state.segments += try laterSegments(of: folded, path) }
         var firsts = state.segments.filter { $0 <= trusted && trusted > state.start.index }[...]
         guard hasDirectory || firsts.isEmpty else {
@@ -129,7 +129,7 @@ extension Recovery {
         _ path: String
     ) throws(RaftLogError) {
         let (files, rows) = (files, SegmentPath.of(path, before.index + 1, "entries"))
-        guard files.kind(of: rows) == .file else { return }
+        guard try files.has(.file, at: rows) else { return }
         let end = SegmentPath.rowPosition(index, first: before.index + 1)
         let size = try reading { () throws(DiskError) in
             let file = try files.open(rows, .write)
@@ -211,7 +211,7 @@ extension Recovery {
     private func size(of path: String) throws(RaftLogError) -> UInt64 {
         let files = files
         return try reading { () throws(DiskError) in
-            files.kind(of: path) == .file ? try files.open(path, .read).size() : 0
+            try files.knownKind(of: path) == .file ? files.open(path, .read).size() : 0
         }
     }
 

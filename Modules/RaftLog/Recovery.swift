@@ -313,7 +313,7 @@ struct Recovery {
                     suspect: state,
                     trusted: folded.trusted,
                     directory: path,
-                    hasDirectory: files.kind(of: path) == .directory
+                    hasDirectory: try files.has(.directory, at: path)
                 )
             default: throw error
             }

@@ -25,7 +25,7 @@ struct SegmentSearch {
         self.directory = directory
         self.group = group
         self.files = files
-        guard files.kind(of: directory) == .directory else {
+        guard try files.has(.directory, at: directory) else {
             firsts = []
             return
         }

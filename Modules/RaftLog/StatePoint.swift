@@ -58,7 +58,7 @@ struct StatePointFiles {
 
     /// The places of all files, the newest first.
     func indexes() throws(RaftLogError) -> [LogIndex] {
-        guard files.kind(of: directory) == .directory else { return [] }
+        guard try files.has(.directory, at: directory) else { return [] }
         let names = try reading { () throws(DiskError) in try files.list(directory) }
         return names.compactMap(index).sorted(by: >)
     }

@@ -39,6 +39,15 @@ import Testing
         }
     }
 
+    @Test func `what cannot be looked up is not called missing`() throws {
+        try withStore(.real) { files, path in
+            let absent = try files.knownKind(of: "\(path)/absent")
+            #expect(absent == nil)
+            let long = "\(path)/\(String(repeating: "x", count: 5_000))"
+            #expect(throws: DiskError(.stat, long, ENAMETOOLONG)) { try files.knownKind(of: long) }
+        }
+    }
+
     @Test func `the way to a data directory may hold links`() throws {
         try withStore(.real) { files, path in
             let (disk, link, nowhere) = ("\(path)/disk", "\(path)/link", "\(path)/nowhere")

@@ -127,6 +127,24 @@ import Testing
         #expect(throws: RaftLogError.self) { _ = try Harness(harness.files) }
     }
 
+    @Test(arguments: ["/partitions/", ".log", "checkpoint.", "directory_id"])
+    func `a start takes nothing for missing that the disk cannot look up`(path: String) throws {
+        let harness = try CleaningTests.fill(isAlone: true)
+        let records = try harness.readRecords()
+        try harness.close()
+        harness.files.fail(.stat, path: path)
+        let error = #expect(throws: RaftLogError.self) { _ = try Harness(harness.files) }
+        guard case .disk(let failure) = error else {
+            Issue.record("the start did not blame the disk")
+            return
+        }
+        #expect(failure.operation == .stat)
+        harness.files.restart(after: .nothing)
+        let again = try Harness(harness.files)
+        #expect(again.groups[1001]?.isSuspect == false)
+        #expect(try again.readRecords() == records)
+    }
+
     @Test func `a bad sector where nothing was written hinders nobody`() throws {
         let (harness, log) = try harnessWithOldFiles()
         let seen = try SeenGroup(reading: log, harness)

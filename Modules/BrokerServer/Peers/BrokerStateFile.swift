@@ -136,9 +136,9 @@ public final class BrokerStateFile: ControllerEpochStore {
     /// The file's content; nil if there is none.
     static func read(directory: String, files: any FileStore) throws(Failure) -> State? {
         let path = "\(directory)/\(name)"
-        guard files.kind(of: path) != nil else { return nil }
         let bytes: [UInt8]
         do {
+            guard try files.knownKind(of: path) != nil else { return nil }
             let file = try files.open(path, .read)
             bytes = try file.read(Int(clamping: min(file.size(), 1 << 16)), at: 0)
         } catch {

@@ -145,8 +145,12 @@ public struct FurtherDirectories: Equatable, Sendable {
     /// - Parameter paths: All paths in the settings; the first one is not open yet.
     public static func requireFirst(of paths: [String], _ files: any FileStore) throws(Failure) {
         func holdsDirectory(_ path: String) -> Bool {
-            // One whose id cannot be read is there, too.
-            do { return try LogDirectory.id(at: path, files) != nil } catch { return true }
+            do throws(RaftLogError) { return try LogDirectory.id(at: path, files) != nil } catch {
+                // A new folder of another user is refused later, in better words.
+                if case .disk(let failure) = error, failure.isOutOfReach { return false }
+                // One whose id cannot be read is there, too.
+                return true
+            }
         }
         guard let first = paths.first, !holdsDirectory(first) else { return }
         // Partitions without an id are damage, which the opening refuses in its own words.
