@@ -44,20 +44,18 @@ extension BrokerDaemon {
         }
         let broker = try await BrokerReference(joining: parts.map(\.broker))
         let transport = try await connect(parts, state)
+        let raft = RaftParts(directories.all.map(\.log), parts.map(\.manager), transport)
+        let whole = Parts(raft: raft, state: state, broker: broker, link: link, orders: orders)
         var started = 0
         for part in parts {
             do { started += try await start(part, directories, after: started, of: count) } catch {
+                abandoned.set(whole)
+                await raft.stopGroups()
                 throw await endOfStart(error, directories, state)
             }
         }
         ProcessTuning.releaseFreeMemory()
-        return Parts(
-            raft: RaftParts(directories.all.map(\.log), parts.map(\.manager), transport),
-            state: state,
-            broker: broker,
-            link: link,
-            orders: orders
-        )
+        return whole
     }
 
     /// Opens the data directories, and reads on each event loop the logs of its groups.

@@ -23,6 +23,8 @@ import Systemd
 public final class BrokerDaemon: Sendable {
     let common: CommonParts<BrokerSettings>
     let recovered = Recovered<Parts>()
+    /// The parts of a start that failed half way: work that it has begun still refers to them.
+    let abandoned = Recovered<Parts>()
     private let clients = Mutex<[any Channel]>([])
     /// The sockets for clients that systemd has passed, and that fit the settings.
     let keptSockets = Mutex<[PassedSockets.Name: NIOBSDSocket.Handle]>([:])

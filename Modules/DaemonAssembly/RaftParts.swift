@@ -90,13 +90,18 @@ public struct RaftParts: Sendable {
         return sum
     }
 
-    /// Stops all groups, and returns when everything that was written lies in its place.
-    public func close() async {
+    /// Stops all groups and their transport.
+    public func stopGroups() async {
         for manager in managers {
             try? await manager.eventLoop.submit { manager.value.shutdown() }.get()
         }
         let transport = transport
         try? await eventLoop.submit { transport.value.shutdown() }.get()
+    }
+
+    /// Stops all groups, and returns when everything that was written lies in its place.
+    public func close() async {
+        await stopGroups()
         // Each has a disk of its own: all of them at the same time.
         await withTaskGroup(of: Void.self) { group in
             for directory in directories {
