@@ -4,6 +4,7 @@ import Console
 import ConsolePage
 public import Daemon
 import DaemonAssembly
+import Disk
 import InterBroker
 import InterBrokerProtocol
 import Metadata
@@ -121,6 +122,9 @@ public final class BrokerDaemon: Sendable {
                 executor: common.threads.writer
             )
         } catch {
+            if case .disk(let failure) = error, failure.isShortage {
+                throw DaemonFailure(status: .failure, reason: "\(error)")
+            }
             throw DaemonFailure(status: .config, reason: "\(error)")
         }
         recovered.set(try await open(state))

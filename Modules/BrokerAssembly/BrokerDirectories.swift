@@ -59,7 +59,7 @@ extension BrokerDaemon {
         do {
             directories = BrokerDirectories(try opened(common.disk, first))
         } catch {
-            throw DaemonFailure(status: .storage, reason: "\(error)")
+            throw DaemonFailure(status: .ofStorage(error), reason: "\(error)")
         }
         do {
             found = try FurtherDirectories(

@@ -17,7 +17,7 @@ extension CommonParts {
             try files.makeDirectories(settings.dataDirectory)
         } catch {
             throw DaemonFailure(
-                status: .storage,
+                status: .ofStorage(error),
                 reason: "cannot make the data directory: \(error)"
             )
         }
@@ -48,7 +48,7 @@ extension CommonParts {
             )
         } catch {
             throw DaemonFailure(
-                status: .storage,
+                status: .ofStorage(error),
                 reason: "cannot open the log: \(error)" + (error.isOfWholeDirectory ? remedy : "")
             )
         }
@@ -117,7 +117,7 @@ extension CommonParts {
         do throws(RaftLogError) {
             return try directory.logs(ofShard: shard.number)
         } catch {
-            throw DaemonFailure(status: .storage, reason: "cannot open the log: \(error)")
+            throw DaemonFailure(status: .ofStorage(error), reason: "cannot open the log: \(error)")
         }
     }
 
@@ -229,9 +229,19 @@ extension CommonParts {
     }
 }
 
+extension ExitStatus {
+    /// The status after an error of the first data directory.
+    ///
+    /// A shortage passes, so systemd must start the daemon again.
+    public static func ofStorage(_ error: any Error) -> ExitStatus {
+        if case .disk(let failure) = error as? RaftLogError { return ofStorage(failure) }
+        return (error as? DiskError)?.isShortage == true ? .failure : .storage
+    }
+}
+
 extension DaemonControl {
     /// Ends the daemon: what it acknowledges could not be kept any more.
     fileprivate func logFailed(_ error: any Error) {
-        fail(.storage, reason: "the log cannot be written: \(error)")
+        fail(.ofStorage(error), reason: "the log cannot be written: \(error)")
     }
 }

@@ -82,6 +82,13 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whether there is nothing under the path.
     public var isMissing: Bool { code == ENOENT }
 
+    /// Whether the system had no descriptor or no memory left: nothing is wrong with the disk.
+    ///
+    /// A write or a sync without memory does not count: it may have lost bytes.
+    public var isShortage: Bool {
+        code == EMFILE || code == ENFILE || (code == ENOMEM && !isOfWriting)
+    }
+
     /// Whether the user may not enter a directory on the way to the path.
     public var isOutOfReach: Bool { operation == .stat && code == EACCES }
 
