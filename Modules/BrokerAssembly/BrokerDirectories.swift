@@ -3,6 +3,7 @@ import Daemon
 import DaemonAssembly
 import Disk
 import Model
+import RaftHost
 import RaftLog
 import Settings
 import Synchronization
@@ -168,7 +169,13 @@ extension BrokerDaemon {
     ) async -> any Error {
         guard let unreadable = error as? UnreadableDirectory else { return error }
         let directory = directories.further.first { $0.log.directoryID == unreadable.id }
-        guard let path = directory?.disk.path else { return unreadable.reason }
+        guard let path = directory?.disk.path else {
+            guard case .readRefused(let reason) = unreadable.reason as? RaftHostError else {
+                return unreadable.reason
+            }
+            // With another status systemd would start it again and again on a failing disk.
+            return DaemonFailure(status: .storage, reason: reason)
+        }
         try? await state.failed(path)
         return DaemonFailure(status: .failure, reason: Self.failure(of: path, unreadable.reason))
     }

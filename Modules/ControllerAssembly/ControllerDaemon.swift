@@ -93,8 +93,13 @@ public final class ControllerDaemon: Sendable {
         store.setConfigured(configured(and: log?.identity))
         if let log {
             if let cluster = directory.cluster { store.setClusterID(cluster) }
-            try manager.recover(log, stateMachine: machine) {
-                common.progress.step("replaying the metadata log")
+            do {
+                try manager.recover(log, stateMachine: machine) {
+                    common.progress.step("replaying the metadata log")
+                }
+            } catch {
+                guard case .readRefused(let reason) = error else { throw error }
+                throw DaemonFailure(status: .storage, reason: reason)
             }
             if let reason = damage(manager) {
                 throw DaemonFailure(status: .storage, reason: reason)

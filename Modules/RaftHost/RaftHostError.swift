@@ -8,13 +8,15 @@ public enum RaftHostError: Error, Equatable, CustomStringConvertible {
     case notRunning(RaftGroupID)
     /// The disk refused; nothing of this daemon's log can be trusted to be stored from now on.
     case storage(String)
+    /// The disk has refused a read at a start: the operator has to decide.
+    case readRefused(String)
 
     /// A sentence for the log.
     public var description: String {
         switch self {
         case .alreadyRunning: "Raft group already running"
         case .notRunning: "not running"
-        case .storage(let reason): reason
+        case .storage(let reason), .readRefused(let reason): reason
         }
     }
 }

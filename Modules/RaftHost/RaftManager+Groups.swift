@@ -12,7 +12,7 @@ extension RaftManager {
     ///
     /// - Parameter progress: called for every hundredth entry that is read. One log alone can take
     ///   longer than systemd waits without news.
-    /// - Throws: `alreadyRunning`, or `storage` if the disk fails or refuses a read.
+    /// - Throws: `alreadyRunning`, `readRefused`, or `storage` if the disk fails otherwise.
     public func recover(
         _ log: GroupLog,
         stateMachine: any StateMachine,
@@ -37,6 +37,7 @@ extension RaftManager {
             // A process may have ended before it had done this.
             forgetRecords(of: replica)
         } catch {
+            if case .readRefused = error { throw .readRefused("\(error)") }
             guard case .damaged(let path, let reason) = error else { throw .storage("\(error)") }
             runSilent(log, stateMachine, "\(path): \(reason)")
         }

@@ -443,6 +443,7 @@ import Testing
         host.files.breakSector(of: path, at: 0)
         let error = #expect(throws: RaftHostError.self) { try cluster.start(host) }
         #expect(error?.description.contains("accept-read-errors") == true)
+        #expect(error == .readRefused(error?.description ?? ""), "the exit status depends on it")
         cluster.kill(host)
         // The bad sector moves behind the end of the file.
         host.files.breakSector(of: path, at: 1 << 30)
