@@ -102,7 +102,8 @@ extension Shard {
     }
 }
 
-// The controllers delete replicas by the same rule. So no replica stops that is still needed.
+// The controllers delete replicas by the same rule. It can be wrong only while this broker knows
+// changes that the controllers have lost: they may give out the same incarnation again.
 extension Shard: RemovalKeeper {
     func wasRemoved(_ node: NodeID, from group: RaftGroupID) -> Bool {
         info(of: group)?.wasRemoved(node) ?? false
