@@ -1,5 +1,6 @@
 import Compression
 import InterBrokerProtocol
+import Metadata
 import Model
 import NIOCore
 import RaftHost
@@ -141,20 +142,32 @@ extension ShareLeader {
     func writeDeadLetters(of group: String) {
         guard let partition, nextLetters[group] ?? .min <= service.now.uptime else { return }
         nextLetters[group] = nil
+        guard partition.shares.groups[group]?.runs.contains(where: \.isDead) == true else { return }
+        nextLetters[group] = .max
+        service.letterTurns.add { [weak self] done in
+            if self?.beginLetters(of: group, whenMade: done) != true { done() }
+        }
+    }
+
+    /// Uses a group's turn; false if no letters are made in it, and `whenMade` is not called.
+    private func beginLetters(of group: String, whenMade: @escaping () -> Void) -> Bool {
         // Only what is committed: another leader might still deliver the rest.
-        guard let committed = partition.shares.groups[group],
+        guard let partition, let committed = partition.shares.groups[group],
             let first = committed.runs.first(where: \.isDead)?.first
-        else { return }
+        else {
+            nextLetters[group] = nil
+            return false
+        }
         let runs = committed.runs(from: first, through: first + Self.lettersMax - 1).filter(
             \.isDead
         )
-        nextLetters[group] = .max
         guard let target = rules(of: group).deadLetterTopic else {
-            return finish(runs, of: group, as: .dropped)
+            finish(runs, of: group, as: .dropped)
+            return false
         }
-        // Letters that cannot be noted as written would be written again after each pause.
-        guard partition.replica?.takesOwnRecords == true else {
-            return postpone(group, "the disk here is full")
+        if let reason = obstacle(toLettersFor: target) {
+            postpone(group, reason)
+            return false
         }
         let origin = DeadLetter(
             reason: "",
@@ -171,13 +184,24 @@ extension ShareLeader {
             bytesMax: 1 << 20
         ) { [self] result in
             guard case .success(let bytes) = result, bytes.readableBytes > 0 else {
+                whenMade()
                 return postpone(group, "the record at offset \(first) cannot be read")
             }
             service.makeElsewhere({ ShareDeadLetters(of: runs, in: bytes, from: origin) }) {
                 [self] in
                 send($0, for: runs, of: group, to: target)
+                whenMade()
             }
         }
+        return true
+    }
+
+    /// Why it is of no use to make letters now; nil if nothing is known against it.
+    private func obstacle(toLettersFor topic: String) -> String? {
+        // Letters that cannot be noted as written would be written again after each pause.
+        guard partition?.replica?.takesOwnRecords == true else { return "the disk here is full" }
+        guard service.shard?.shared.metadata.configs(ofTopic: topic) == nil else { return nil }
+        return "topic \(topic): \(KafkaError.unknownTopicOrPartition)"
     }
 
     private func send(

@@ -32,6 +32,8 @@ final class ShareService {
     var usesThreads = true
     /// Asks the coordinators of groups whether these are in use; nil where there are none.
     var askCoordinators: (([String], @escaping ([ShareGroupStanding]) -> Void) -> Void)?
+    /// The groups that make dead letters, and those that wait to do so.
+    let letterTurns = LetterTurns()
     private(set) weak var shard: Shard?
     private let eventLoop: any EventLoop
     private let logger: Logger
@@ -69,6 +71,7 @@ final class ShareService {
 
     /// Does the regular work; called ten times a second.
     func tick() {
+        letterTurns.tick()
         guard !leaders.isEmpty else { return }
         let now = now
         for leader in Array(leaders.values) { leader.tick(now) }

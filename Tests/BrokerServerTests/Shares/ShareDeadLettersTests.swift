@@ -7,6 +7,27 @@ import Testing
 
 /// What becomes of the records that a share group has given up.
 @Suite struct ShareDeadLettersTests {
+    @Test func `few groups make letters at a time, and those that hang stop nobody`() {
+        let turns = LetterTurns()
+        var ends: [() -> Void] = []
+        var quick = 0
+        for _ in 0...LetterTurns.runningMax { turns.add { ends.append($0) } }
+        for _ in 0..<20_000 {
+            turns.add { done in
+                quick += 1
+                done()
+            }
+        }
+        #expect(ends.count == LetterTurns.runningMax)
+        let first = ends[0]
+        first()
+        #expect(ends.count == LetterTurns.runningMax + 1)
+        for _ in 1..<LetterTurns.ticksMax { turns.tick() }
+        #expect(quick == 0)
+        turns.tick()
+        #expect(quick == 20_000)
+    }
+
     /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
     @Test func `the headers of a record that no letter can hold are not read`() {
         let header = Record.Header(key: [1], value: [UInt8](repeating: 2, count: 450))
