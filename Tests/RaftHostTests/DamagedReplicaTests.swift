@@ -440,8 +440,9 @@ import Testing
         try produce(10, cluster, host)
         try killAll(cluster)
         let path = try #require(host.files.paths.first { $0.hasSuffix(".log") })
-        host.files.breakSector(of: path, at: 0)
-        let error = #expect(throws: RaftHostError.self) { try cluster.start(host) }
+        let error = #expect(throws: RaftHostError.self) {
+            try cluster.start(host, beforeReplay: { host.files.breakSector(of: path, at: 0) })
+        }
         #expect(error?.description.contains("accept-read-errors") == true)
         #expect(error == .readRefused(error?.description ?? ""), "the exit status depends on it")
         cluster.kill(host)
@@ -458,8 +459,7 @@ import Testing
         try killAll(cluster)
         let last = cluster.hosts[2]
         let path = try #require(last.files.paths.first { $0.hasSuffix(".log") })
-        last.files.breakSector(of: path, at: 0)
-        try cluster.start(last)
+        try cluster.start(last, beforeReplay: { last.files.breakSector(of: path, at: 0) })
         let replica = try #require(cluster.replica(last))
         try last.manager?.continueAlone(1001, after: replica.term)
         #expect(!cluster.run(ticks: 50) { replica.leadership.isConfirmed })

@@ -134,7 +134,7 @@ final class HostCluster {
         hosts = (1...count).map { Host(owner: $0) }
     }
 
-    func start(_ host: Host, progress: () -> Void = {}) throws {
+    func start(_ host: Host, progress: () -> Void = {}, beforeReplay: () -> Void = {}) throws {
         var random = TestRandom(state: UInt64(host.owner) &* 7919)
         var options = RaftHostOptions()
         options.snapshotEntries = snapshotEntries ?? options.snapshotEntries
@@ -162,6 +162,7 @@ final class HostCluster {
                 random: &random
             )
         }
+        beforeReplay()
         let manager = RaftManager(
             eventLoop: loop,
             directory: directory,
