@@ -24,7 +24,12 @@ public struct BackupFolder: Sendable {
     }
 
     /// Whether there is a backup, whole or not.
-    public var exists: Bool { files.kind(of: "\(path)/\(Self.manifestName)") == .file }
+    public var exists: Bool {
+        do { return try files.knownKind(of: "\(path)/\(Self.manifestName)") == .file } catch {
+            // If the disk cannot tell, a new backup must not be begun over the old one.
+            return !error.isOutOfReach
+        }
+    }
 
     /// Keeps others from writing to the folder, which is created if it is missing.
     ///
