@@ -110,7 +110,8 @@ extension Shard: RemovalKeeper {
     }
 
     func stopRemovedReplica(of group: RaftGroupID, toldBy owner: Int32) {
-        guard let identity = table.partition(of: group)?.identity else { return }
+        // The controllers know better than any broker, and say it themselves.
+        guard !hearsControllers, let identity = table.partition(of: group)?.identity else { return }
         BrokerLogLines.wasRemoved(identity, toldBy: owner, logger)
         makeIdle(identity)
     }

@@ -73,6 +73,8 @@ final class Shard {
     var starting: Set<RaftGroupID> = []
     /// The request that started each group: the same one again is a replay.
     var recentStarts: [RaftGroupID: RequestID] = [:]
+    /// Whether the controllers had a leader at the last tick.
+    private(set) var hearsControllers = false
     var preferredLeaders = PreferredLeaders()
     /// By the paths of the data directories; only the first shard has any.
     var readerWatches: [String: HangWatch] = [:]
@@ -125,6 +127,7 @@ final class Shard {
     ///
     /// - Parameter isLed: whether the controllers have a leader.
     func tick(_ ticks: UInt64, isLed: Bool) {
+        hearsControllers = isLed
         produces.expire(at: .now())
         coordinator.tick()
         transactions?.tick()
