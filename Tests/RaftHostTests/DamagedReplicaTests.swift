@@ -437,7 +437,9 @@ import Testing
         cluster.toleratesLoss = true
         try cluster.startGroup()
         let host = try #require(cluster.waitForLeader())
-        try produce(10, cluster, host)
+        try produce(8, cluster, host)
+        // With these the commit index is stored, so that a start replays the first ones.
+        try produce(2, cluster, host)
         try killAll(cluster)
         let path = try #require(host.files.paths.first { $0.hasSuffix(".log") })
         let error = #expect(throws: RaftHostError.self) {
@@ -454,7 +456,8 @@ import Testing
     }
 
     @Test func `whoever is left alone waits for what the disk refuses to read`() throws {
-        let (cluster, _) = try cluster(10)
+        let (cluster, leader) = try cluster(8)
+        try produce(2, cluster, leader)
         cluster.toleratesLoss = true
         try killAll(cluster)
         let last = cluster.hosts[2]
