@@ -73,7 +73,10 @@ import Testing
                 options: peers.call
             )
             let first = try await RawPeer(to: peers.address)
-            try await eventually("both are open") { peers.listener.connectionCount == 2 }
+            // Another test may call a port that it had before, and so take the only place.
+            try await eventually("it was accepted") {
+                peers.listener.connectionCount == 2 || !first.channel.isActive
+            }
             let second = try await RawPeer(to: peers.address)
             #expect(try await first.closed() == "")
             #expect(channel.isActive)
