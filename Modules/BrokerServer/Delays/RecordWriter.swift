@@ -60,8 +60,20 @@ final class RecordWriter {
         guard builder.size <= WriteRecordsRequest.batchBytesMax else {
             return completion(.messageTooLarge)
         }
-        let place = Int(spread.magnitude % UInt(info.partitions.count))
+        let place = Self.place(of: spread, among: info.partitions.count)
         send(builder.build(), to: info.partitions[place].group, completion)
+    }
+
+    /// The broker to which a write would go now; nil if it would fail at once for lack of one.
+    func leader(of topic: String, spread: Int) -> BrokerID? {
+        guard let partitions = broker.metadata.topic(named: topic)?.partitions, !partitions.isEmpty
+        else { return nil }
+        let place = Self.place(of: spread, among: partitions.count)
+        return broker.leaders.leader(of: partitions[place].group)?.node.broker
+    }
+
+    private static func place(of spread: Int, among count: Int) -> Int {
+        Int(spread.magnitude % UInt(count))
     }
 
     /// Gives up the writes whose partitions have another leader by now; called ten times a second.

@@ -1,4 +1,5 @@
 import DequeModule
+import Model
 
 /// Lets only a few share groups of a shard make dead letters at a time.
 ///
@@ -12,10 +13,16 @@ final class LetterTurns {
     static let runningMax = 4
     /// After so many ticks a turn counts no more: a disk that hangs must not stop all letters.
     static let ticksMax = 20
+    /// With so many bytes on their way to one broker, no further letters are made for it.
+    static let sentBytesMax = 16 << 20
 
     private var waiting: Deque<Work> = []
     /// How many ticks each turn has lasted, by its number.
     private var running: [Int: Int] = [:]
+    /// The bytes of letters that each broker has not answered yet.
+    private var sentBytes: [BrokerID: Int] = [:]
+    /// What waits for a slow broker stands aside, so that letters for the others go on.
+    private var aside: [BrokerID: Deque<Work>] = [:]
     private var count = 0
     private var isStarting = false
 
@@ -25,6 +32,26 @@ final class LetterTurns {
         start()
     }
 
+    /// Whether more letters may be made for a broker.
+    func hasRoom(at broker: BrokerID) -> Bool {
+        sentBytes[broker, default: 0] < Self.sentBytesMax
+    }
+
+    /// Does some work when a broker has room again, before all that have not waited for room.
+    func add(whenRoomAt broker: BrokerID, _ work: @escaping Work) {
+        aside[broker, default: []].append(work)
+        start()
+    }
+
+    /// Counts letters as on their way, until the function that it returns is called.
+    func noteSent(bytes: Int, to broker: BrokerID) -> () -> Void {
+        sentBytes[broker, default: 0] += bytes
+        return { [self] in
+            sentBytes[broker, default: 0] -= bytes
+            start()
+        }
+    }
+
     /// Ends the turns that take too long; called ten times a second.
     func tick() {
         guard !running.isEmpty else { return }
@@ -32,12 +59,18 @@ final class LetterTurns {
         start()
     }
 
+    private func takeNext() -> Work? {
+        guard let broker = aside.first(where: { !$0.value.isEmpty && hasRoom(at: $0.key) })?.key
+        else { return waiting.popFirst() }
+        return aside[broker]?.popFirst()
+    }
+
     private func start() {
         // Many turns that end at once would else fill the stack.
         guard !isStarting else { return }
         isStarting = true
         defer { isStarting = false }
-        while running.count < Self.runningMax, let work = waiting.popFirst() {
+        while running.count < Self.runningMax, let work = takeNext() {
             count += 1
             running[count] = 0
             work { [self, count] in

@@ -11,7 +11,8 @@ struct ShareDeadLetters: Sendable {
     private(set) var records: [Record] = []
     /// The last offset that needs no further letter when these are written.
     private(set) var last: Int64
-    private var bytes = 0
+    /// At least the bytes that the records take in a batch.
+    private(set) var bytes = 0
 
     /// With so many bytes no further letter is written in the same batch.
     private static let bytesMax = 1 << 20
@@ -71,8 +72,9 @@ struct ShareDeadLetters: Sendable {
         }
         letter.timestamp = header.appendTime ?? header.baseTimestamp &+ record.timestampDelta
         record.headers = letter.headers(after: record.headers)
-        bytes += Self.size(of: record)
-        guard records.isEmpty || bytes <= Self.bytesMax else { return false }
+        let size = Self.size(of: record)
+        guard records.isEmpty || bytes + size <= Self.bytesMax else { return false }
+        bytes += size
         records.append(record)
         return true
     }
@@ -144,7 +146,11 @@ extension ShareLeader {
         nextLetters[group] = nil
         guard partition.shares.groups[group]?.runs.contains(where: \.isDead) == true else { return }
         nextLetters[group] = .max
-        service.letterTurns.add { [weak self] done in
+        service.letterTurns.add(turn(of: group))
+    }
+
+    private func turn(of group: String) -> LetterTurns.Work {
+        { [weak self] done in
             if self?.beginLetters(of: group, whenMade: done) != true { done() }
         }
     }
@@ -167,6 +173,12 @@ extension ShareLeader {
         }
         if let reason = obstacle(toLettersFor: target) {
             postpone(group, reason)
+            return false
+        }
+        if let leader = service.shard?.recordWriter?.leader(of: target, spread: Int(partition.id)),
+            !service.letterTurns.hasRoom(at: leader)
+        {
+            service.letterTurns.add(whenRoomAt: leader, turn(of: group))
             return false
         }
         let origin = DeadLetter(
@@ -211,12 +223,16 @@ extension ShareLeader {
         to topic: String
     ) {
         guard let partition, let writer = service.shard?.recordWriter else { return }
+        let answered = writer.leader(of: topic, spread: Int(partition.id)).map {
+            service.letterTurns.noteSent(bytes: letters.bytes, to: $0)
+        }
         writer.write(records: letters.records, to: topic, spread: Int(partition.id)) {
-            [self] error in
+            [self, last = letters.last] error in
+            defer { answered?() }
             guard error == .none else { return postpone(group, "topic \(topic): \(error)") }
-            let written = runs.filter { $0.first <= letters.last }
+            let written = runs.filter { $0.first <= last }
             finish(
-                written.map { $0.part(from: 0, through: letters.last) },
+                written.map { $0.part(from: 0, through: last) },
                 of: group,
                 as: .deadLetter
             )

@@ -1,4 +1,5 @@
 import AllocationCounter
+import Model
 import NIOCore
 import RecordBatch
 import Testing
@@ -26,6 +27,31 @@ import Testing
         #expect(quick == 0)
         turns.tick()
         #expect(quick == 20_000)
+    }
+
+    @Test func `letters for a slow broker wait in order, and the others go on`() {
+        let turns = LetterTurns()
+        let slow = BrokerID(2)
+        var answers = [turns.noteSent(bytes: LetterTurns.sentBytesMax, to: slow)]
+        var made: [Int] = []
+        #expect(!turns.hasRoom(at: slow) && turns.hasRoom(at: BrokerID(3)))
+        for number in 1...2 {
+            turns.add(whenRoomAt: slow) { done in
+                made.append(number)
+                answers.append(turns.noteSent(bytes: LetterTurns.sentBytesMax, to: slow))
+                done()
+            }
+        }
+        turns.add { done in
+            made.append(0)
+            done()
+        }
+        for number in 0...2 {
+            #expect(made == Array(0...number))
+            let answer = answers.popLast()
+            answer?()
+        }
+        #expect(turns.hasRoom(at: slow))
     }
 
     /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
