@@ -98,26 +98,10 @@ extension Recovery {
                 return try segment(after: before, last: last, folded, path)
             } catch {
                 guard case .damaged = error, let first = next.popFirst() else { throw error }
-                try requireReadableRow(of: last, after: before, path)
                 guard !folded.isSoleVoter else { throw error }
                 try cutRows(after: before, from: first, path)
             }
         }
-    }
-
-    /// Ends the start if the disk refuses to read a row.
-    ///
-    /// That may pass, while segments that are given up never come back.
-    private func requireReadableRow(
-        of index: LogIndex,
-        after before: LogPoint,
-        _ path: String
-    ) throws(RaftLogError) {
-        let rows = SegmentPath.of(path, before.index + 1, "entries")
-        let position = SegmentPath.rowPosition(index, first: before.index + 1)
-        do throws(DiskError) {
-            _ = try files.open(rows, .read).read(EntryRow.diskBytes, at: position)
-        } catch { if error.isUnreadable { throw .disk(error) } }
     }
 
     /// Cuts what a segment's file of rows holds behind its last entry.

@@ -99,7 +99,8 @@ final class Harness {
         _ files: MemoryFiles = Harness.newFiles(),
         options: RaftLogOptions = Harness.options,
         hasReaders: Bool = false,
-        refers: Bool? = nil
+        refers: Bool? = nil,
+        consents: Bool = true
     ) throws {
         // Who sets a size for it wants it.
         let refers = refers ?? (options.referencedBytesMin < RaftLogOptions().referencedBytesMin)
@@ -107,7 +108,7 @@ final class Harness {
         self.options = options
         var random = SeededRandom(1)
         // As an operator does who knows that the errors will not pass.
-        if files.hasBadSector {
+        if consents, files.hasBadSector {
             _ = try files.open("\(Self.root)/\(RefusedReads.consentName)", .create)
         }
         let failure = failure

@@ -124,7 +124,12 @@ import Testing
         for path in harness.files.paths where path.contains("/partitions/") {
             harness.files.breakSector(of: path, at: 0)
         }
-        #expect(throws: RaftLogError.self) { _ = try Harness(harness.files) }
+        let error = #expect(throws: RaftLogError.self) {
+            _ = try Harness(harness.files, consents: false)
+        }
+        #expect(error?.description.contains(RefusedReads.consentName) == true)
+        // The remedy that it names must help.
+        #expect(try Harness(harness.files).groups[1001] != nil)
     }
 
     @Test(arguments: ["/partitions/", ".log", "checkpoint.", "directory_id"])
