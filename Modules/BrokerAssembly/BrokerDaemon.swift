@@ -122,8 +122,8 @@ public final class BrokerDaemon: Sendable {
                 executor: common.threads.writer
             )
         } catch {
-            if case .disk(let failure) = error, failure.isShortage {
-                throw DaemonFailure(status: .failure, reason: "\(error)")
+            if case .disk(let failure) = error {
+                throw DaemonFailure(status: .ofStorage(failure), reason: "\(error)")
             }
             throw DaemonFailure(status: .config, reason: "\(error)")
         }

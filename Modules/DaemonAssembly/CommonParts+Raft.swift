@@ -47,9 +47,15 @@ extension CommonParts {
                 onFailure: { [control] error in control.logFailed(error) }
             )
         } catch {
+            var advice = error.isOfWholeDirectory ? remedy : ""
+            // No consent helps against this read, or the error would name it.
+            if case .disk(let failure) = error, failure.isUnreadable {
+                advice = "; start again when the disk works. If that place is bad for ever, "
+                advice += "the directory cannot be used\(remedy)"
+            }
             throw DaemonFailure(
                 status: .ofStorage(error),
-                reason: "cannot open the log: \(error)" + (error.isOfWholeDirectory ? remedy : "")
+                reason: "cannot open the log: \(error)\(advice)"
             )
         }
     }

@@ -45,6 +45,12 @@ extension ClusterTests {
                 #expect(try await broker.untilEnded() == .status(78), "\(broker.logTail)")
                 try await broker.untilLogged("move this one file away and start brokerd again")
                 unlink("\(directory)/broker.json")
+                // What cannot be read at all is no matter of the settings.
+                mkdir("\(directory)/broker.json", 0o700)
+                mkdir("\(directory)/broker.json/filler", 0o700)
+                try broker.start()
+                #expect(try await broker.untilEnded() == .status(74), "\(broker.logTail)")
+                Places.remove("\(directory)/broker.json")
                 try broker.start()
                 try await broker.waitUntilReady()
                 _ = try await cluster.partitionsInSync("orders")

@@ -87,6 +87,11 @@ public final class BrokerStateFile: ControllerEpochStore {
         /// A sentence for the log.
         public var description: String {
             switch self {
+            case .disk(let error) where error.isUnreadable:
+                """
+                \(error); start again when the disk works. If that place is bad for ever, move \
+                this one file away first
+                """
             case .disk(let error): "\(error)"
             case .unreadable(let path):
                 """
