@@ -147,6 +147,16 @@ import Testing
         #expect(advice(inSync: [1])?.contains("may be whole: delete nothing") == true)
     }
 
+    @Test func `no repair is promised while a partition has no leader`() {
+        var cluster = cluster(partitions: 2, led: 1)
+        cluster.topics[0].partitions[0].inSync = [1, 2]
+        cluster.brokers[0].condition = BrokerCondition(diskState: 0, damagedCopies: 1)
+        let advice = Finding.all(ClusterReport(of: cluster)).map(\.advice).joined()
+        #expect(advice.contains("Other copies may repair"))
+        #expect(advice.contains("That needs a leader"))
+        #expect(advice.contains("look again first"))
+    }
+
     @Test func `new copies that wait for a broker are not said to catch up by themselves`() {
         var cluster = cluster(partitions: 1, led: 1)
         cluster.brokers.append(BrokerDescription(id: 2, address: Address(host: "h", port: 2)))

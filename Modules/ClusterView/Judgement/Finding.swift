@@ -145,7 +145,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             let away = report.brokersAway.filter(shortage.brokers.contains)
             let back =
                 away.isEmpty
-                ? "If a broker lacks a disk or a partition's folder, put it back and restart "
+                ? "A new topic or an election takes a few seconds: look again first. "
+                    + "If a broker lacks a disk or a partition's folder, put it back and restart "
                     + "the broker. "
                 : "Bring back broker \(Words.list(away)). "
             return Finding(
@@ -218,14 +219,19 @@ public struct Finding: Encodable, Equatable, Sendable {
         let held = report.cluster.topics.flatMap(\.partitions).filter {
             $0.replicas.contains(broker)
         }
+        let lacksLeader = held.contains { $0.leader < 0 }
+        let promise = lacksLeader ? "may repair them" : "repair them by themselves"
         let repair =
             held.contains { $0.inSync.contains { $0 != broker } }
-            ? "Other copies repair them by themselves. What no other copy has whole is lost"
+            ? "Other copies \(promise). What no other copy has whole is lost"
             : "No other copy can repair them. If the journal says that a directory is missing, put "
                 + "it back and restart the broker. Otherwise these records are lost"
         let whole =
-            held.contains { $0.leader < 0 }
-            ? "If it names none and the partition has no leader, the copy is damaged as a whole: "
+            lacksLeader
+            ? "That needs a leader: if all copies lack the same records and none leads, see "
+                + "\"same records\" in martlet-operations(7). "
+                + "If the journal names no offsets and the partition has no leader, "
+                + "the copy is damaged as a whole: "
                 + "save its folder, whose .log files hold the records, before martlet topic "
                 + "recover; see martlet-operations(7). " : ""
         return """
