@@ -43,21 +43,21 @@ extension RaftManager {
         let entry = isStuck ? nil : replica.entryCleanedAway
         // The log may begin elsewhere by now.
         if !replica.log.hasCleanedRecords { replica.isBaseDamaged = false }
-        guard replica.isBaseDamaged || entry != nil, let source = anotherVoter(of: replica) else {
-            return
-        }
+        guard replica.isBaseDamaged || entry != nil else { return }
+        let lacking = entry.map { $0.lacking.subtracting($0.compacted.keys) } ?? []
+        guard let source = anotherVoter(of: replica, except: lacking) else { return }
         let fetch = BaseFetch(nil, from: source)
         fetch.next = replica.log.logStartOffset
         // What is fetched has only records: other entries that are still needed have to stay.
-        fetch.entries = entry.map { $0...max($0, replica.lastDispensableEntry) }
+        fetch.entries = entry.map(\.damage.last).map { $0...max($0, replica.lastDispensableEntry) }
         fetch.keepsSound = entry == nil && !replica.repairs.wantsWholeBase
         replica.baseFetch = fetch
         begin(fetch, for: replica)
     }
 
     /// Any other voter: whoever only joins has nothing that is not here.
-    private func anotherVoter(of replica: Replica) -> NodeID? {
-        let others = replica.voters.filter { $0 != replica.nodeID }
+    private func anotherVoter(of replica: Replica, except: Set<NodeID> = []) -> NodeID? {
+        let others = replica.voters.filter { $0 != replica.nodeID && !except.contains($0) }
         return others.isEmpty ? nil : others[Int(nextRandom() % UInt64(others.count))]
     }
 

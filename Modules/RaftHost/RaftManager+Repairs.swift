@@ -134,6 +134,7 @@ extension RaftManager {
     /// Sends entries to a replica that has lost them, if they are whole here.
     private func answer(_ question: Message, of replica: Replica) {
         let (first, last) = (question.index, question.rejectHint)
+        replica.repairs.noteLacking(question.from, from: first, through: last)
         if first <= last, last < replica.log.firstIndex {
             let answer = RepairMessage.isCompacted(last, from: replica, to: question.from)
             sender?.send(replica.id, answer, chain: nil, on: .live)

@@ -12,6 +12,8 @@ struct Repairs {
         var attempts = 0
         /// Who has only a snapshot of it, and what was committed there when this was first said.
         var compacted: [NodeID: LogIndex] = [:]
+        /// Who has asked for it, and so lacks it too.
+        var lacking: Set<NodeID> = []
         /// Ticks until somebody is asked again.
         var ticksLeft = 0
 
@@ -69,6 +71,15 @@ struct Repairs {
         entries.removeFirst(count)
         entries.insert(contentsOf: asked.filter { !isHopeless($0) }, at: 0)
         entries += asked.filter(isHopeless)
+    }
+
+    /// Notes that another replica has asked for the entries from `first` through `last`.
+    mutating func noteLacking(_ node: NodeID, from first: LogIndex, through last: LogIndex) {
+        guard first <= last else { return }
+        for place in entries.indices
+        where entries[place].damage.index <= last && first <= entries[place].damage.last {
+            entries[place].lacking.insert(node)
+        }
     }
 
     /// Whether damage that begins with this entry is to be repaired.
@@ -196,12 +207,12 @@ extension Replica {
         }
     }
 
-    /// The last damaged entry that is applied here while all others have cleaned it away; nil if
-    /// there is none whose records are wanted.
+    /// The last damaged entry that is applied here while others have cleaned it away, and the rest
+    /// lack it too; nil if there is none whose records are wanted.
     ///
     /// They cannot be read, and no cleaning gets past them: the log has to begin behind it, with
     /// what others have left of the records before that.
-    var entryCleanedAway: LogIndex? {
+    var entryCleanedAway: Repairs.Entry? {
         guard isDamaged, stateMachine.keepsRecords else { return nil }
         let others = members.filter { $0 != nodeID }
         let last = lastDispensableEntry
@@ -210,9 +221,12 @@ extension Replica {
         }
         // Others may have forgotten the records by a command that is not applied here yet.
         let cleaned = wanted.filter { entry in
-            others.allSatisfy { node in entry.compacted[node].map { $0 <= applied } ?? false }
+            others.contains { entry.compacted[$0] != nil }
+                && others.allSatisfy { node in
+                    entry.compacted[node].map { $0 <= applied } ?? entry.lacking.contains(node)
+                }
         }
-        return cleaned.map(\.damage.last).max()
+        return cleaned.max { $0.damage.last < $1.damage.last }
     }
 
     /// Learns that nobody else is left who could give back what is damaged here.

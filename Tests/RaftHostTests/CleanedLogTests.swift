@@ -418,6 +418,19 @@ import Testing
         #expect(isWhole(cluster, damaged))
     }
 
+    @Test(arguments: [true, false])
+    func `two that lack the same entry take what the third has left`(thirdLeads: Bool) throws {
+        let (cluster, leader) = try started(isCleaned: false)
+        let hosts = cluster.hosts.prefix(3)
+        let third = try #require(hosts.first { ($0 === leader) == thirdLeads })
+        #expect(try clean(cluster, third) != nil)
+        let damaged = hosts.filter { $0 !== third }
+        for host in damaged { #expect(try damage(cluster, host)) }
+        #expect(cluster.run(ticks: 600) { damaged.allSatisfy { isWhole(cluster, $0) } })
+        let left = [0, 3, 6, 9] + Array(10..<40 as Range<Int64>)
+        for host in damaged { #expect(try offsets(cluster, host) == left) }
+    }
+
     @Test func `a repair waits while the state machine needs an entry that would go`() throws {
         let (cluster, leader) = try started(isCleaned: false)
         let hosts = cluster.hosts.prefix(3)
