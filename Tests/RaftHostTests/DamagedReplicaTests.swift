@@ -456,14 +456,16 @@ import Testing
     }
 
     @Test func `whoever is left alone waits for what the disk refuses to read`() throws {
-        let (cluster, leader) = try cluster(8)
-        try produce(2, cluster, leader)
+        let (cluster, _) = try cluster(10)
         cluster.toleratesLoss = true
         try killAll(cluster)
         let last = cluster.hosts[2]
         let path = try #require(last.files.paths.first { $0.hasSuffix(".log") })
-        try cluster.start(last, beforeReplay: { last.files.breakSector(of: path, at: 0) })
+        last.files.breakSector(of: path, at: 0)
+        _ = try last.files.open("/data/accept-read-errors", .create)
+        try cluster.start(last)
         let replica = try #require(cluster.replica(last))
+        #expect(replica.isDamaged, "the start has met the bad sector")
         try last.manager?.continueAlone(1001, after: replica.term)
         #expect(!cluster.run(ticks: 50) { replica.leadership.isConfirmed })
         last.files.breakSector(of: path, at: 1 << 30)
