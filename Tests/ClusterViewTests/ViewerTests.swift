@@ -149,6 +149,7 @@ import Testing
 
     @Test func `no repair is promised while a partition has no leader`() {
         var cluster = cluster(partitions: 2, led: 1)
+        cluster.brokers.append(BrokerDescription(id: 2, address: Address(host: "h", port: 2)))
         cluster.topics[0].partitions[0].inSync = [1, 2]
         cluster.brokers[0].condition = BrokerCondition(diskState: 0, damagedCopies: 1)
         let advice = Finding.all(ClusterReport(of: cluster)).map(\.advice).joined()
