@@ -4,6 +4,8 @@ extension ClusterMetadata {
     /// How far versions, group ids and producer ids jump.
     ///
     /// A broker's copy may lack the newest ones, and none may be used twice.
+    /// The incarnations of partitions must not jump: replicas that the copy has not heard of would
+    /// count as removed and be deleted, though they may be the only ones with the records.
     private static let versionGap: UInt64 = 1 << 20
     private static let groupGap: UInt64 = 1 << 16
     private static let producerIDGap: Int64 = 1 << 30

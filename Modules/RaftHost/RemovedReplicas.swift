@@ -28,8 +28,12 @@ enum RemovalMessage {
     }
 
     /// Tells the sender of a message that it was removed.
-    static func answer(to message: Message) -> Message {
-        make(from: daemon(of: message.to), to: message.from)
+    ///
+    /// - Parameter version: of the metadata that say so; 0.10.6 neither sends nor reads it.
+    static func answer(to message: Message, at version: MetadataVersion) -> Message {
+        var answer = make(from: daemon(of: message.to), to: message.from)
+        answer.index = LogIndex(version.rawValue)
+        return answer
     }
 
     private static func make(from: NodeID, to: NodeID) -> Message {
@@ -45,11 +49,20 @@ enum RemovalMessage {
 ///
 /// - Thread: the event loop of the groups.
 public protocol RemovalKeeper: AnyObject {
+    /// The version of the metadata from which it knows that.
+    var metadataVersion: MetadataVersion { get }
+
     /// Whether it is certain that a node will never be a member of its group again.
     func wasRemoved(_ node: NodeID, from group: RaftGroupID) -> Bool
 
     /// Stops the replica of a group here: another daemon knows that it was removed.
-    func stopRemovedReplica(of group: RaftGroupID, toldBy owner: Int32)
+    ///
+    /// - Parameter version: of that daemon's metadata; nil if it does not tell.
+    func stopRemovedReplica(
+        of group: RaftGroupID,
+        toldBy owner: Int32,
+        at version: MetadataVersion?
+    )
 }
 
 extension RaftManager {
@@ -73,7 +86,11 @@ extension RaftManager {
         if RemovalMessage.isQuestion(message) {
             answerIfRemoved(message, of: received.group)
         } else if table[received.group]?.nodeID == message.to {
-            removals?.stopRemovedReplica(of: received.group, toldBy: message.from.owner)
+            removals?.stopRemovedReplica(
+                of: received.group,
+                toldBy: message.from.owner,
+                at: message.index == 0 ? nil : MetadataVersion(message.index.rawValue)
+            )
         }
     }
 
@@ -87,8 +104,9 @@ extension RaftManager {
     }
 
     private func answerIfRemoved(_ message: Message, of group: RaftGroupID) {
-        guard removals?.wasRemoved(message.from, from: group) == true else { return }
-        sender?.send(group, RemovalMessage.answer(to: message), chain: nil, on: .live)
+        guard let removals, removals.wasRemoved(message.from, from: group) else { return }
+        let answer = RemovalMessage.answer(to: message, at: removals.metadataVersion)
+        sender?.send(group, answer, chain: nil, on: .live)
         scheduleFlush()
     }
 }

@@ -17,6 +17,15 @@ import Testing
         #expect(forgetful.metadata.version > whole.metadata.version)
     }
 
+    @Test func `a replica that the copy has not heard of does not count as removed`() throws {
+        var cluster = Cluster.withBrokers(2)
+        try cluster.createTopic("t", 1, [[1]])
+        let directory = DirectoryID(UniqueID(high: 5, low: 5))
+        let (new, _) = cluster.metadata.recovered(by: 1, at: "new:9190", in: directory)
+        let info = try #require(new.partition(1001)?.info)
+        #expect(!info.wasRemoved(NodeID(owner: 2, incarnation: 2)), "it would be deleted")
+    }
+
     @Test func `one new controller goes on with everything, and gives no number twice`() throws {
         var metadata = ClusterMetadata()
         let old = (1...3).map { id in

@@ -8,10 +8,17 @@ import Testing
     private final class Keeper: RemovalKeeper {
         var removed: [NodeID] = []
         var manager: RaftManager?
+        var metadataVersion: MetadataVersion = 0
+        var toldVersion: MetadataVersion?
 
         func wasRemoved(_ node: NodeID, from group: RaftGroupID) -> Bool { removed.contains(node) }
 
-        func stopRemovedReplica(of group: RaftGroupID, toldBy owner: Int32) {
+        func stopRemovedReplica(
+            of group: RaftGroupID,
+            toldBy owner: Int32,
+            at version: MetadataVersion?
+        ) {
+            toldVersion = version
             manager?.stopRaftGroup(group, purge: false) { _ in }
         }
     }
@@ -56,6 +63,13 @@ import Testing
         cluster.cut = []
         let expected: [Int32] = hasMoved ? [] : [1]
         #expect(cluster.run { running == expected })
+    }
+
+    @Test func `an answer names the version of the metadata that know of the removal`() {
+        keepers[0].metadataVersion = 77
+        cluster.hosts[1].manager?.askForRemovals()
+        cluster.settle()
+        #expect(keepers[1].toldVersion == 77)
     }
 
     @Test func `an answer for an earlier replica does not stop its successor`() {

@@ -105,13 +105,23 @@ extension Shard {
 // The controllers delete replicas by the same rule. It can be wrong only while this broker knows
 // changes that the controllers have lost: they may give out the same incarnation again.
 extension Shard: RemovalKeeper {
+    var metadataVersion: MetadataVersion { shared.metadata.version }
+
     func wasRemoved(_ node: NodeID, from group: RaftGroupID) -> Bool {
         info(of: group)?.wasRemoved(node) ?? false
     }
 
-    func stopRemovedReplica(of group: RaftGroupID, toldBy owner: Int32) {
+    func stopRemovedReplica(
+        of group: RaftGroupID,
+        toldBy owner: Int32,
+        at version: MetadataVersion?
+    ) {
         // The controllers know better than any broker, and say it themselves.
         guard !hearsControllers, let identity = table.partition(of: group)?.identity else { return }
+        // A removal is never taken back. If newer metadata have this replica, the other broker
+        // knows a history that was lost when the controllers were recovered.
+        let isListed = info(of: group)?.replica(identity.node) != nil
+        if isListed, let version, version < metadataVersion { return }
         BrokerLogLines.wasRemoved(identity, toldBy: owner, logger)
         makeIdle(identity)
     }

@@ -19,7 +19,7 @@ final class ManualBroker {
     private let reader = ManualExecutor()
     let broker: Broker
     /// Kept: the broker does not.
-    private let controller: TestController
+    let controller: TestController
 
     /// Starts on the disks that there are, each with a data directory.
     init(
