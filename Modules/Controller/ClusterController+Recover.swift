@@ -283,7 +283,11 @@ enum PartitionRecovery {
         guard voters * 2 <= members, !hasLeader else {
             throw RequestFailure(
                 .invalidRequest,
-                "\(voters) of \(members) copies answer: they elect a leader by themselves"
+                """
+                \(voters) of \(members) copies answer, and they have a leader or are enough to \
+                elect one. If clients still find none and the journals name damaged entries, see \
+                "same records" in martlet-operations(7)
+                """
             )
         }
         func isWorse(_ one: PartitionCopy, _ other: PartitionCopy) -> Bool {

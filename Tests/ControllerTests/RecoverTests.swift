@@ -41,9 +41,10 @@ import Testing
         let newer = copy(2, state(term: 4, index: 80))
         #expect(try PartitionRecovery.best(of: [longer, newer] + lost) == newer)
         #expect(throws: RequestFailure.self) { try PartitionRecovery.best(of: lost) }
-        #expect(throws: RequestFailure.self, "two of three are a majority") {
+        let refusal = #expect(throws: RequestFailure.self, "two of three are a majority") {
             try PartitionRecovery.best(of: [longer, newer, lost[0]])
         }
+        #expect(refusal?.message.contains("same records") == true, "they may all be damaged")
         let led = copy(1, state(index: 90, hasLeader: true))
         #expect(throws: RequestFailure.self) { try PartitionRecovery.best(of: [led] + lost) }
         // Two that were being filled make no majority of one voter of three.

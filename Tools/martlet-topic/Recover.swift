@@ -210,7 +210,10 @@ struct Recover: ToolCommand {
         throw ToolFailure(
             .refused,
             "\(partition) has no leader yet",
-            advice: "Look at `martlet cluster status`, and at the brokers' journal."
+            advice: """
+                Look at `martlet cluster status`, and at the brokers' journal. A copy waits for \
+                entries that are "unreadable": see accept-read-errors in martlet-operations(7).
+                """
         )
     }
 
