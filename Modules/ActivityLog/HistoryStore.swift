@@ -78,7 +78,7 @@ public final class HistoryStore: Sendable {
         let minute = history.takeUnsaved()
         guard !lines.isEmpty || minute != nil else { return }
         do throws(DiskError) {
-            if files.kind(of: directory) == nil { try files.makeDirectory(directory) }
+            if try files.kind(of: directory) == nil { try files.makeDirectory(directory) }
             try eventsFile.write(lines, files)
             try minutesFile.write(minute.map { [($0.number, $0.bytes)] } ?? [], files)
             isFailing.store(false, ordering: .relaxed)

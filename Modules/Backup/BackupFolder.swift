@@ -25,7 +25,7 @@ public struct BackupFolder: Sendable {
 
     /// Whether there is a backup, whole or not.
     public var exists: Bool {
-        do { return try files.knownKind(of: "\(path)/\(Self.manifestName)") == .file } catch {
+        do { return try files.kind(of: "\(path)/\(Self.manifestName)") == .file } catch {
             // If the disk cannot tell, a new backup must not be begun over the old one.
             return !error.isOutOfReach
         }

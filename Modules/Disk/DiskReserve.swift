@@ -45,7 +45,7 @@ public final class DiskReserve: Sendable {
     private func target(in room: DiskRoom) -> UInt64 { min(bytesMax, room.bytesTotal / Self.share) }
 
     private func size() -> UInt64 {
-        guard files.kind(of: path) == .file else { return 0 }
+        guard (try? files.kind(of: path)) == .file else { return 0 }
         return (try? files.open(path, .read).size()) ?? 0
     }
 

@@ -29,12 +29,11 @@ public protocol FileStore: Sendable {
     func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any OpenFile
     /// The names in a directory, sorted, without `.` and `..`.
     func list(_ directory: String) throws(DiskError) -> [String]
-    /// What lies under a path; nil when nothing does or when it cannot be told.
-    func kind(of path: String) -> FileKind?
-    /// The same, but it fails when that cannot be told.
+    /// What lies under a path; nil when nothing does, or something else such as a link.
     ///
-    /// For those who give up or write over what seems to be missing.
-    func knownKind(of path: String) throws(DiskError) -> FileKind?
+    /// - Throws: when the disk cannot tell. The file may still be there: do not give it up or write
+    ///   over it.
+    func kind(of path: String) throws(DiskError) -> FileKind?
     /// How much room the file system of a directory has.
     func room(of directory: String) throws(DiskError) -> DiskRoom
     /// Creates a directory in an existing one; one that exists already is a success.
@@ -57,11 +56,11 @@ public protocol FileStore: Sendable {
 }
 
 extension FileStore {
-    /// Whether a path leads to a directory, itself or by a symbolic link.
+    /// Whether a path leads to a directory, itself or by a symbolic link; false after an error.
     ///
     /// Only the way to a data directory may hold links; what lies in it is never one.
     public func leadsToDirectory(_ path: String) -> Bool {
-        kind(of: path) == .directory || kind(of: "\(path)/.") == .directory
+        [path, "\(path)/."].contains { (try? kind(of: $0)) == .directory }
     }
 
     /// Creates a directory and those above it, as far as they are missing.

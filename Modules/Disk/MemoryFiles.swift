@@ -125,11 +125,8 @@ public final class MemoryFiles: FileStore {
         }
     }
 
-    /// What lies under a path.
-    public func kind(of path: String) -> FileKind? { try? knownKind(of: path) }
-
     /// What lies under a path; fails when that cannot be told.
-    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
+    public func kind(of path: String) throws(DiskError) -> FileKind? {
         try withState { state throws(DiskError) -> FileKind? in
             guard !state.isDead else { return nil }
             try state.checkRead(path, .stat)

@@ -43,11 +43,8 @@ public struct RealFiles: FileStore {
         return names.sorted()
     }
 
-    /// What lies under a path.
-    public func kind(of path: String) -> FileKind? { try? knownKind(of: path) }
-
     /// What lies under a path; fails when that cannot be told.
-    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
+    public func kind(of path: String) throws(DiskError) -> FileKind? {
         var status = stat()
         guard KernelCalls.finish({ lstat(path, &status) }) == 0 else {
             let code = errno
@@ -81,7 +78,7 @@ public struct RealFiles: FileStore {
     public func makeDirectory(_ path: String) throws(DiskError) {
         guard mkdir(path, 0o750) != 0 else { return }
         var code = errno
-        guard code == EEXIST, kind(of: path) == .directory else {
+        guard code == EEXIST, try kind(of: path) == .directory else {
             // A link that leads nowhere counts as an existing file: the error of its target says
             // more.
             if code == EEXIST, access(path, F_OK) != 0 { code = errno }

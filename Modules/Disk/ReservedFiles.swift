@@ -43,12 +43,9 @@ public struct ReservedFiles: FileStore {
         try files.list(directory)
     }
 
-    /// What lies under a path.
-    public func kind(of path: String) -> FileKind? { files.kind(of: path) }
-
     /// What lies under a path; fails when that cannot be told.
-    public func knownKind(of path: String) throws(DiskError) -> FileKind? {
-        try files.knownKind(of: path)
+    public func kind(of path: String) throws(DiskError) -> FileKind? {
+        try files.kind(of: path)
     }
 
     /// How much room there is, the reserve not counted.

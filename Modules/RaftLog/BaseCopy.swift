@@ -330,7 +330,7 @@ extension LogWriter {
         guard let path = paths.last else { return completion(.success(())) }
         background.run { [self] in
             do throws(DiskError) {
-                if files.kind(of: path) == .directory {
+                if try files.kind(of: path) == .directory {
                     try files.removeDirectory(path)
                 } else {
                     try files.remove(path)

@@ -118,7 +118,7 @@ struct Checkpoint: Equatable, Sendable {
         let bytes = encoded(id)
         precondition(bytes.count < Self.bytesMax, "a checkpoint of \(bytes.count) bytes")
         for name in Self.names.filter({ $0 != last }) + [last] {
-            let isNew = try files.knownKind(of: "\(directory)/\(name)") == nil
+            let isNew = try files.kind(of: "\(directory)/\(name)") == nil
             let file = try files.open("\(directory)/\(name)", .create)
             // The disk may be unable to read the old content.
             try file.overwrite(bytes, at: 0)
@@ -194,6 +194,6 @@ extension FileStore {
     ///
     /// A disk that cannot tell has failed: that may pass, while what counts as missing is given up.
     func has(_ kind: FileKind, at path: String) throws(RaftLogError) -> Bool {
-        try reading { () throws(DiskError) in try knownKind(of: path) == kind }
+        try reading { () throws(DiskError) in try self.kind(of: path) == kind }
     }
 }

@@ -208,7 +208,7 @@ final class Cleaning: @unchecked Sendable {
             guard let path = paths.last else {
                 return try LogBase.leftovers(in: store.directory, after: start.index, files)
             }
-            if files.kind(of: path) == .directory {
+            if try files.kind(of: path) == .directory {
                 try files.removeDirectory(path)
             } else {
                 try files.remove(path)

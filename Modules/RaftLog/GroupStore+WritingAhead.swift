@@ -25,7 +25,7 @@ extension GroupStore {
                 }
             if former == nil, segment.logBytes == 0 {
                 let path = SegmentPath.of(directory, segment.first, "log")
-                let isNew = try writer.context.files.knownKind(of: path) == nil
+                let isNew = try writer.context.files.kind(of: path) == nil
                 if isNew { try writer.reused.give(to: path) }
             }
             prepare(writer, after: written)

@@ -163,7 +163,7 @@ extension LogWriter {
             try writer.seal()
             writer.beginCheckpoint()
             // The last process may have ended before it had filled one.
-            writer.makeSpare(for: 0)
+            try writer.makeSpare(for: 0)
         }
     }
 }

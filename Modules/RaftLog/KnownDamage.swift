@@ -113,7 +113,7 @@ extension LogDirectory {
     public func knownDamage(of log: GroupLog) -> [DamagedEntry] {
         guard let store = writer.store(of: log.identity.group) else { return [] }
         let path = "\(store.directory)/\(KnownDamage.name)"
-        guard writer.files.kind(of: path) == .file,
+        guard (try? writer.files.kind(of: path)) == .file,
             let file = try? writer.files.open(path, .read),
             let size = try? file.size(), let bytes = try? file.read(Int(clamping: size), at: 0)
         else { return [] }

@@ -107,7 +107,7 @@ final class LogBase: Sendable {
         _ files: any FileStore
     ) throws(DiskError) -> [String] {
         var paths: [String] = []
-        guard try files.knownKind(of: group) == .directory else { return [] }
+        guard try files.kind(of: group) == .directory else { return [] }
         for name in try files.list(group) {
             let base = BaseName(name).map { $0.index > start }
             guard base ?? (StatePointFiles.index(in: name, copyEnding) != nil) else { continue }

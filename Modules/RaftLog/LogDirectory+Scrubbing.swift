@@ -127,11 +127,12 @@ extension LogDirectory {
     ) throws(RaftLogError) -> String? {
         let (start, states) = (view.start, statePoints(store))
         let path = states.path(start.index)
-        guard start.index > 0, view.snapshot?.point != start, writer.files.kind(of: path) != nil,
+        func isThere() -> Bool { (try? writer.files.kind(of: path)) != nil }
+        guard start.index > 0, view.snapshot?.point != start, isThere(),
             try states.read(start.index) == nil
         else { return nil }
         // The log may have got a new beginning meanwhile.
-        return writer.files.kind(of: path) == nil ? nil : path
+        return isThere() ? path : nil
     }
 
     /// Reads a stretch of what cleaning has left before the log's first entry.

@@ -41,7 +41,8 @@ extension LogDirectory {
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Int in
             guard !writer.hasFailed else { throw .halted }
             // Not even the group's directory has found room.
-            if reader.view.written.index < row.index, writer.files.kind(of: store.directory) == nil
+            if reader.view.written.index < row.index,
+                try !writer.files.has(.directory, at: store.directory)
             {
                 throw .disk(.outOfRoom(store.directory))
             }

@@ -191,7 +191,9 @@ public struct LogInspector: Sendable {
         let living = Set(folded.map(\.state.identity.directoryName))
         for name in names where !living.contains(name) && !dead.contains(name) {
             let folder = "\(path)/partitions/\(name)"
-            guard !name.hasPrefix("deleted-"), files.kind(of: folder) != nil else { continue }
+            guard !name.hasPrefix("deleted-"), (try? files.kind(of: folder)) != nil else {
+                continue
+            }
             problems.append(LogProblem("\(folder) belongs to no group"))
         }
         self.path = path

@@ -195,7 +195,8 @@ extension LogWriter {
                 let directory = base.directory
                 // Another replica may have been put in its place meanwhile, with the same
                 // directory.
-                guard self.store(of: group) === store, files.kind(of: directory) == .directory
+                guard self.store(of: group) === store,
+                    (try? files.kind(of: directory)) == .directory
                 else { return }
                 cache.forget(directory)
                 var names: [String] = []
@@ -291,7 +292,7 @@ extension LogWriter {
         then body: @escaping @Sendable () throws(DiskError) -> Void
     ) throws(DiskError) {
         let files = files
-        let names = files.kind(of: grave) == .directory ? try files.list(grave) : []
+        let names = try files.kind(of: grave) == .directory ? files.list(grave) : []
         var steps = names.map { name in
             BackgroundStep { () throws(DiskError) in
                 _ = try Self.clear("\(grave)/\(name)", files)
@@ -312,7 +313,7 @@ extension LogWriter {
         _ files: any FileStore
     ) throws(DiskError) -> Bool {
         do throws(DiskError) {
-            if files.kind(of: path) == .file { try files.remove(path) }
+            if try files.kind(of: path) == .file { try files.remove(path) }
             try Recovery.removeTree(path, files)
             return true
         } catch {

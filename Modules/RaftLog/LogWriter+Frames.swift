@@ -215,7 +215,7 @@ extension LogWriter {
         }
         guard let file = taken else {
             if !wal.full.isEmpty { beginCheckpoint() }
-            makeSpare(for: needed)
+            try makeSpare(for: needed)
             if shortage.contains(.spare), !isCheckpointing { shortage.insert(.log) }
             return nil
         }
@@ -226,7 +226,7 @@ extension LogWriter {
         // A start notices the loss of file 1 in any case: it finds folders of unknown groups.
         isFileUnknown = file.sequence > 1
         if isCheckpointDue { beginCheckpoint() }
-        makeSpare(for: 0)
+        try makeSpare(for: 0)
         return file
     }
 
@@ -276,11 +276,11 @@ extension LogWriter {
     /// Makes one more file in the background, if there may be more and none is free.
     ///
     /// - Parameter needed: what the longest entry that waits needs of a file; bytes.
-    func makeSpare(for needed: UInt64) {
+    func makeSpare(for needed: UInt64) throws(DiskError) {
         guard !shortage.contains(.spare),
             wal.wantsSpare(current: current != nil, for: needed)
         else { return }
-        let (path, bytes) = wal.beginSpare(for: needed)
+        let (path, bytes) = try wal.beginSpare(for: needed)
         let (id, files, directory) = (id, files, wal.directory)
         backgroundStep { () throws(DiskError) in
             do throws(DiskError) {
@@ -288,7 +288,7 @@ extension LogWriter {
                 try files.syncDirectory(directory)
                 self.step { writer throws(DiskError) in
                     writer.wal.endSpare(WALFile(file: file, sequence: 0, bytes: bytes))
-                    writer.makeSpare(for: 0)
+                    try writer.makeSpare(for: 0)
                     writer.resume()
                 }
             } catch {

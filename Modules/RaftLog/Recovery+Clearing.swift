@@ -57,7 +57,7 @@ extension Recovery {
     /// Removes files and directories.
     func remove(_ paths: [String]) throws(DiskError) {
         for path in paths {
-            if try files.knownKind(of: path) == .directory {
+            if try files.kind(of: path) == .directory {
                 try Self.removeTree(path, files)
             } else {
                 try files.remove(path)
@@ -67,10 +67,10 @@ extension Recovery {
 
     /// Removes a directory with all that is in it.
     static func removeTree(_ path: String, _ files: any FileStore) throws(DiskError) {
-        guard try files.knownKind(of: path) == .directory else { return }
+        guard try files.kind(of: path) == .directory else { return }
         for name in try files.list(path) {
             let child = "\(path)/\(name)"
-            if try files.knownKind(of: child) == .directory {
+            if try files.kind(of: child) == .directory {
                 try removeTree(child, files)
             } else {
                 try files.remove(child)

@@ -195,7 +195,7 @@ extension Recovery {
     private func size(of path: String) throws(RaftLogError) -> UInt64 {
         let files = files
         return try reading { () throws(DiskError) in
-            try files.knownKind(of: path) == .file ? files.open(path, .read).size() : 0
+            try files.kind(of: path) == .file ? files.open(path, .read).size() : 0
         }
     }
 

@@ -25,7 +25,7 @@ struct RefusedReads: Sendable {
     /// Uses up the operator's consent, if a data directory has it.
     init(in root: String, _ files: any FileStore) throws(RaftLogError) {
         let path = "\(root)/\(Self.consentName)"
-        (consent, areAccepted) = (path, files.kind(of: path) == .file)
+        (consent, areAccepted) = (path, (try? files.kind(of: path)) == .file)
         // Recovery syncs the directory before anything else.
         if areAccepted { try reading { () throws(DiskError) in try files.remove(path) } }
     }

@@ -68,7 +68,7 @@ final class ReusedFiles: Sendable {
     func keep(_ name: String, in folder: String) throws(DiskError) -> Bool {
         let path = "\(folder)/\(name)"
         guard state.withLock({ $0.wanted > 0 && $0.free.count < Self.countMax }),
-            try hasRoom(), files.kind(of: path) == .file
+            try hasRoom(), try files.kind(of: path) == .file
         else { return false }
         do throws(DiskError) {
             let file = try files.open(path, .write)

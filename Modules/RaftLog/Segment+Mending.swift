@@ -53,13 +53,13 @@ extension Segment {
         _ files: any FileStore
     ) throws(DiskError) {
         let path = SegmentPath.of(directory, span.first, "entries")
-        guard files.kind(of: path) == .file, span.last >= span.first else { return }
+        guard (try? files.kind(of: path)) == .file, span.last >= span.first else { return }
         let rows = try files.open(path, .write)
         // If this cannot be read, the file only keeps some space that nobody needs.
         guard let logEnd = try logEnd(of: span, rows, group) else { return }
         try cut(rows, to: SegmentPath.rowPosition(span.last + 1, first: span.first))
         let logPath = SegmentPath.of(directory, span.first, "log")
-        guard files.kind(of: logPath) == .file else { return }
+        guard (try? files.kind(of: logPath)) == .file else { return }
         try cut(files.open(logPath, .write), to: logEnd)
     }
 

@@ -116,7 +116,7 @@ final class Segment {
         )
         for ending in SegmentPath.endings where !(keepsLog && ending == "log") {
             let path = SegmentPath.of(directory, first, ending)
-            guard try files.knownKind(of: path) == .file else { continue }
+            guard try files.kind(of: path) == .file else { continue }
             try files.open(path, .write).truncate(to: 0)
         }
         let path = SegmentPath.of(directory, first, "entries")

@@ -103,7 +103,7 @@ struct SegmentReader {
             return .entryDamaged(entry)
         }
         guard case .damaged(let path, let reason) = error,
-            takesMissingForDamage || files.store.kind(of: path) != nil
+            takesMissingForDamage || (try? files.store.kind(of: path)) != nil
         else {
             return error
         }

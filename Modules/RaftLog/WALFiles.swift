@@ -91,11 +91,11 @@ final class WALFiles {
         return file
     }
 
-    private func nextSparePath() -> String {
+    private func nextSparePath() throws(DiskError) -> String {
         if let path = unfilled.popLast() { return path }
         repeat {
             spareNumber += 1
-        } while files.kind(of: "\(directory)/spare-\(spareNumber).wal") != nil
+        } while try files.kind(of: "\(directory)/spare-\(spareNumber).wal") != nil
         return "\(directory)/spare-\(spareNumber).wal"
     }
 
@@ -103,7 +103,7 @@ final class WALFiles {
     ///
     /// If there is no other room, it takes that of the files that were set aside, now or earlier.
     func makeFirst() throws(DiskError) {
-        let path = nextSparePath()
+        let path = try nextSparePath()
         var bytes = bytes
         let file: any OpenFile
         do throws(DiskError) { file = try Self.fill(path, bytes: bytes, id, files) } catch {
@@ -130,8 +130,8 @@ final class WALFiles {
     }
 
     /// Begins to make a file: its path and size for the reader's job.
-    func beginSpare(for needed: UInt64) -> (path: String, bytes: UInt64) {
-        let path = nextSparePath()
+    func beginSpare(for needed: UInt64) throws(DiskError) -> (path: String, bytes: UInt64) {
+        let path = try nextSparePath()
         sparePath = path
         return (path, max(bytes, needed))
     }

@@ -26,7 +26,7 @@ import Testing
             let files = kind == .real ? RealFiles() : RealFiles(calls: kernel.calls)
             defer {
                 for name in (try? files.list(path)) ?? [] {
-                    if files.kind(of: "\(path)/\(name)") == .file {
+                    if (try? files.kind(of: "\(path)/\(name)")) == .file {
                         try? files.remove("\(path)/\(name)")
                     } else {
                         try? files.removeDirectory("\(path)/\(name)")
@@ -41,10 +41,10 @@ import Testing
 
     @Test func `what cannot be looked up is not called missing`() throws {
         try withStore(.real) { files, path in
-            let absent = try files.knownKind(of: "\(path)/absent")
+            let absent = try files.kind(of: "\(path)/absent")
             #expect(absent == nil)
             let long = "\(path)/\(String(repeating: "x", count: 5_000))"
-            #expect(throws: DiskError(.stat, long, ENAMETOOLONG)) { try files.knownKind(of: long) }
+            #expect(throws: DiskError(.stat, long, ENAMETOOLONG)) { try files.kind(of: long) }
         }
     }
 
@@ -60,7 +60,7 @@ import Testing
             }
             try files.makeDirectories(link)
             try files.makeDirectories("\(link)/broker")
-            #expect(files.kind(of: "\(disk)/broker") == .directory)
+            #expect(try files.kind(of: "\(disk)/broker") == .directory)
             #expect(files.leadsToDirectory(link) && !files.leadsToDirectory(nowhere))
             // By whatever way it is reached, one directory has one lock.
             let lock = try files.lock(link)
@@ -196,9 +196,9 @@ import Testing
             _ = try files.open("\(path)/d/b", .create)
             _ = try files.open("\(path)/d/a", .create)
             #expect(try files.list("\(path)/d") == ["a", "b"])
-            #expect(files.kind(of: "\(path)/d") == .directory)
-            #expect(files.kind(of: "\(path)/d/a") == .file)
-            #expect(files.kind(of: "\(path)/d/c") == nil)
+            #expect(try files.kind(of: "\(path)/d") == .directory)
+            #expect(try files.kind(of: "\(path)/d/a") == .file)
+            #expect(try files.kind(of: "\(path)/d/c") == nil)
             #expect(throws: DiskError(.remove, "\(path)/d", ENOTEMPTY)) {
                 try files.removeDirectory("\(path)/d")
             }

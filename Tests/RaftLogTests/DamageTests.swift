@@ -134,7 +134,7 @@ import Testing
                     #expect(again.directory.damage == nil, "\(comment)")
                     #expect(try sample.isFull(again), "\(comment)")
                     let kept = try #require(harness.directory.setAside.first)
-                    #expect(harness.files.kind(of: kept) == .file, "\(comment)")
+                    #expect(try harness.files.kind(of: kept) == .file, "\(comment)")
                 } else {
                     #expect(harness.directory.damage == nil, "\(comment)")
                     #expect(try sample.isFull(harness), "\(comment)")

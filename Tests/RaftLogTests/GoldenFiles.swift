@@ -14,7 +14,7 @@ enum GoldenFiles {
     /// A file's text, by its path from the sources on; nil when there is none.
     static func read(_ path: String) throws -> String? {
         let files = RealFiles()
-        guard files.kind(of: "\(sources)/\(path)") == .file else { return nil }
+        guard try files.kind(of: "\(sources)/\(path)") == .file else { return nil }
         let file = try files.open("\(sources)/\(path)", .read)
         return String(decoding: try file.read(Int(try file.size()), at: 0), as: UTF8.self)
     }

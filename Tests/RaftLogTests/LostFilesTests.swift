@@ -71,7 +71,7 @@ import Testing
         for ending in loss.endings {
             let path = path(first, ending)
             // A segment without commands has no side file.
-            guard files.kind(of: path) == .file else { continue }
+            guard try files.kind(of: path) == .file else { continue }
             guard loss.isCut else {
                 try files.remove(path)
                 continue

@@ -132,6 +132,15 @@ import Testing
         #expect(try Harness(harness.files).groups[1001] != nil)
     }
 
+    @Test func `a spare file that the disk cannot look up is not made again`() throws {
+        let files = MemoryFiles()
+        try files.makeDirectories("/data/wal")
+        _ = try files.open("/data/wal/spare-1.wal", .create)
+        let wal = WALFiles(root: "/data", id: DirectoryID(.zero), files: files, options: .init())
+        files.fail(.stat, path: "spare-1")
+        #expect(throws: DiskError.self) { _ = try wal.beginSpare(for: 0) }
+    }
+
     @Test(arguments: ["/partitions/", ".log", "checkpoint.", "directory_id"])
     func `a start takes nothing for missing that the disk cannot look up`(path: String) throws {
         let harness = try CleaningTests.fill(isAlone: true)

@@ -136,7 +136,7 @@ import Testing
         _ = try files.open(consent, .create)
         files.failRead(path: path, times: 2)
         #expect(try Harness(files).readRecords() == records)
-        #expect(files.kind(of: consent) == nil)
+        #expect(try files.kind(of: consent) == nil)
     }
 
     @Test func `nothing is changed by work that passes over a refused read`() throws {

@@ -185,7 +185,7 @@ extension Scenario {
         }
         for log in recovered.groups.values where log.suspicion == nil {
             let directory = "\(root)/partitions/\(log.identity.directoryName)"
-            guard recovered.files.kind(of: directory) != nil else { continue }
+            guard try recovered.files.kind(of: directory) != nil else { continue }
             let known = try #require(recovered.directory.writer.store(of: log.identity.group))
             let firsts = Set(known.savedState.segments)
             for name in try recovered.files.list(directory) {

@@ -71,7 +71,11 @@ struct RecoverControllers: ToolCommand {
     }
 
     private func requireEmpty(_ path: String, _ files: RealFiles) throws {
-        guard files.kind(of: path) != nil || files.leadsToDirectory(path) else { return }
+        do {
+            guard try files.kind(of: path) != nil || files.leadsToDirectory(path) else { return }
+        } catch {
+            throw ToolFailure(.refused, "\(error)")
+        }
         guard (try? files.list(path))?.isEmpty == true else {
             throw ToolFailure(
                 .refused,

@@ -69,8 +69,9 @@ public final class MetadataJournal {
     ///
     /// - Thread: the event loop, which it blocks: before the broker serves.
     func read(of cluster: ClusterID?) -> ClusterMetadata? {
-        guard let cluster, files.kind(of: path) == .file else { return nil }
+        guard let cluster else { return nil }
         do {
+            guard try files.kind(of: path) == .file else { return nil }
             let file = try files.open(path, .write)
             let content = try MetadataJournalContent(of: file)
             guard content.metadata.clusterID == cluster else { return nil }

@@ -143,7 +143,7 @@ public final class BrokerStateFile: ControllerEpochStore {
         let path = "\(directory)/\(name)"
         let bytes: [UInt8]
         do {
-            guard try files.knownKind(of: path) != nil else { return nil }
+            guard try files.kind(of: path) != nil else { return nil }
             let file = try files.open(path, .read)
             bytes = try file.read(Int(clamping: min(file.size(), 1 << 16)), at: 0)
         } catch {

@@ -189,7 +189,7 @@ public struct FurtherDirectories: Equatable, Sendable {
     /// - Returns: why it is not taken, in words for an operator; nil if it is.
     private static func takeNewDisk(at path: String, _ files: any FileStore) -> String? {
         let file = "\(path)/\(newDiskName)"
-        guard files.kind(of: file) == .file else {
+        guard (try? files.kind(of: file)) == .file else {
             return """
                 no data directory is there. If its disk is not mounted, mount it. If this is a new \
                 disk, run: mkdir -p \(path) && touch \(file) (the folder must belong to the user \
@@ -220,7 +220,7 @@ public struct FurtherDirectories: Equatable, Sendable {
             try files.makeDirectories(path)
             // Not needed at a path that is new itself, but somebody may have created it.
             let file = "\(path)/\(newDiskName)"
-            if files.kind(of: file) == .file { try files.remove(file) }
+            if (try? files.kind(of: file)) == .file { try files.remove(file) }
         } catch {
             throw .unusable(path: path, reason: "\(error)")
         }

@@ -134,6 +134,6 @@ import Testing
         let stored = try MetadataJournalContent(of: file)
         #expect(stored.damage == nil)
         #expect(stored.metadata.topics.map(\.name.text) == (0..<5).map { "t\($0)" })
-        #expect(broker.files.kind(of: "\(Self.path).new") == nil)
+        #expect(try broker.files.kind(of: "\(Self.path).new") == nil)
     }
 }

@@ -56,7 +56,7 @@ import Testing
     @Test func `a disk that has failed is known to work again`() async throws {
         let there = try await make("/a")
         #expect(FurtherDirectories.works(there, files))
-        #expect(files.kind(of: "/a/works-again") == nil, "nothing is left of the look")
+        #expect(try files.kind(of: "/a/works-again") == nil, "nothing is left of the look")
         let other = KnownDirectory(path: "/a", id: DirectoryID(UniqueID(high: 2, low: 2)))
         #expect(!FurtherDirectories.works(other, files), "another disk is there")
         #expect(!FurtherDirectories.works(KnownDirectory(path: "/b", id: there.id), files))
@@ -92,7 +92,7 @@ import Testing
 
         let found = try look(["/a"], known: [gone])
         #expect(found.places == [.init(path: "/a", id: nil)] && found.missing.isEmpty)
-        #expect(files.kind(of: "/a/new-disk") == nil)
+        #expect(try files.kind(of: "/a/new-disk") == nil)
         let new = try await make("/a")
         #expect(found.known([new]) == [new])
         #expect(try look(["/a"], known: [new]).places.map(\.id) == [new.id])

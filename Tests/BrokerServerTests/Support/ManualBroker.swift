@@ -33,7 +33,7 @@ final class ManualBroker {
         // To fill files of the usual size in memory would take seconds in each test.
         logOptions.walFileBytes = 4 << 20
         for files in disks {
-            if files.kind(of: "/data") == nil { try files.makeDirectory("/data") }
+            if try files.kind(of: "/data") == nil { try files.makeDirectory("/data") }
             let (directory, found) = try LogDirectory.open(
                 path: "/data",
                 files: files,

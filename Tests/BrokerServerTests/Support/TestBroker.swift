@@ -76,7 +76,7 @@ final class TestBroker: Sendable {
         let (writer, segments) = (ThreadExecutor(name: "writer"), ThreadExecutor(name: "segments"))
         let readers = ["keeper", "reader 1", "reader 2"].map { ThreadExecutor(name: $0) }
         var random = SystemRandomNumberGenerator()
-        if files.kind(of: path) == nil { try files.makeDirectory(path) }
+        if try files.kind(of: path) == nil { try files.makeDirectory(path) }
         let (directory, firstLogs) = try LogDirectory.open(
             path: path,
             files: files,
