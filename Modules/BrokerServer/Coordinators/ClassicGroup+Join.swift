@@ -38,7 +38,7 @@ extension ClassicGroup {
         if state == .dead { return .coordinatorNotAvailable }
         let timeouts = settings.sessionTimeoutMin...settings.sessionTimeoutMax
         if !timeouts.contains(request.sessionTimeout) { return .invalidSessionTimeout }
-        // Each is compared with those of all members.
+        // Many protocols would cost much time: each is compared with those of all members.
         if request.protocols.count > settings.protocolsMax { return .inconsistentGroupProtocol }
         // The group's record would cut longer ones off.
         let names =

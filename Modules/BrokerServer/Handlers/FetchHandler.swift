@@ -84,7 +84,7 @@ private struct WantedPartitions {
             let name = hosted?.name ?? topic.name
             let mayRead = name.isEmpty || request.allows(.read, .topic(name))
             refusal = mayRead ? nil : .topicAuthorizationFailed
-            // An id that no topic has gets this error, so that of a hidden topic does, too.
+            // A topic that the client may not see gets the same error as one that does not exist.
             if !mayRead, topic.id != .zero, !request.access.sees(.topic(name)) {
                 refusal = broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower
             }

@@ -175,7 +175,8 @@ final class PendingFetch: WaitingFetch {
             if partition?.isConfirmedLeader != true { refuseIfEndIsUnknown(place) }
             guard let partition else { continue }
             if partition.abortedGone.since >= coldStart {
-                // The client gets nothing, and asks again.
+                // Aborted transactions were forgotten during the read, so their records could pass
+                // for committed ones. The client gets nothing, and asks again.
                 bytes -= items[place].bytes
                 items[place].clear()
             }
@@ -184,7 +185,7 @@ final class PendingFetch: WaitingFetch {
         }
         switch asker {
         case .client(let request, let session):
-            // From now on they count as an answer.
+            // From now on the bytes from disk count as memory of the answer.
             if coldBytes > 0 { reserve(-coldBytes) }
             broker.metrics.fetched(bytes: bytes)
             FetchResponseWriter.answer(request, items, session, broker)

@@ -140,10 +140,11 @@ private struct PartitionProduce {
             return produces.fail(part, .invalidRecord)
         }
         let bytesMax = partition.messageBytesMax
-        // The topic may allow more than the default, and no client repeats what was too large.
+        // The topic's settings may allow more than the default. Until they are known, the client
+        // is told to try again: after "too large" it would give up.
         let isEarly = records.readableBytes > bytesMax && !partition.knowsSettings
         guard partition.acceptsBatches, !isEarly, !broker.awaitsSettings(of: partition) else {
-            // The replica may lead by the time at which the producer's next batch comes.
+            // The replica may lead when the producer's next batch comes, which must not overtake.
             let header = records.withUnsafeReadableBytes { RecordBatchHeader($0) }
             if let producer = header.flatMap({ ProducerBatch($0) }) {
                 partition.recentRejections.note(producer)

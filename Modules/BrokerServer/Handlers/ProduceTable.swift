@@ -61,9 +61,9 @@ final class ProduceTable {
         var transactionalID: String?
         var topicCount = 0
         var partCount = 0
-        /// The first partition, or the next free place.
+        /// Its first place in `parts`; while it is free, the next free place in `requests`.
         var first = -1
-        /// The last partition.
+        /// Its last place in `parts`.
         var last = -1
         /// How many partitions have not ended.
         var missing = 0
@@ -72,7 +72,7 @@ final class ProduceTable {
         var isStarted = false
         /// Whether the connection has heard that the answer is ready.
         var isAnswered = false
-        /// Whether nobody needs the answer any more.
+        /// Whether the answer was written, or is not wanted any more.
         var isWritten = false
         /// How long its client is to wait before it sends more.
         var throttleTimeMs: Int32 = 0
@@ -345,14 +345,14 @@ extension ProduceTable {
             return request.close(.unacknowledgedError(error))
         }
         guard request.part == nil else {
-            // It is joined with the answers to the other parts.
+            // This is a piece of a long request: the answers to all pieces are joined.
             let response = request.encode {
                 writeBody(of: number, version: request.version, to: &$0)
             }
             drop(number)
             return request.answer(response)
         }
-        // From now on it counts as an answer.
+        // From now on its memory counts as that of an answer.
         uncountParts(of: number)
         let bytes = requests[number].partBytes
         let hasError = requests[number].hasError || requests[number].missing > 0

@@ -100,7 +100,7 @@ final class FetchPurgatory {
         eventLoop.execute { bound.value.wake() }
     }
 
-    /// Gives up a fetch whose connection is gone.
+    /// Takes a fetch out without completing it: its connection is gone, or it is hurried.
     func cancel(_ fetch: ParkedFetch) {
         guard !fetch.isDone else { return }
         remove(fetch)

@@ -28,7 +28,7 @@ extension Partition {
         }
     }
 
-    /// Judges a batch and appends it.
+    /// Checks a batch's producer, sequence number and transaction, and appends it.
     ///
     /// A replica that no longer leads judges nothing: a batch behind one that it turned away would
     /// count as out of order, and make an idempotent producer begin a new epoch.

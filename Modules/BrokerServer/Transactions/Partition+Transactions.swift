@@ -96,7 +96,7 @@ extension Partition {
     /// Lets a batch of a transaction in, which may have to be confirmed first.
     ///
     /// - Parameters:
-    ///   - adds: as in ``TransactionVerifier``.
+    ///   - adds: whether the coordinator is to add the partition to the transaction.
     ///   - user: whose share of the open and the aborted transactions is used.
     ///   - enter: called on the event loop, perhaps before this returns. After `none` it appends
     ///     the batch before it returns: what comes later needs another look.

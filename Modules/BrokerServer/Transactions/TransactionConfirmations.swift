@@ -15,7 +15,7 @@ struct TransactionConfirmations {
         let transactionalID: String
         let producerID: Int64
         let epoch: Int16
-        /// As in ``TransactionVerifier``.
+        /// Whether the coordinator is to add the partition, or only say if it has been added.
         let adds: Bool
         /// The user whose share the transaction uses; nil where users are not told apart.
         var user: Principal?
@@ -28,6 +28,7 @@ struct TransactionConfirmations {
         /// The number of the newest question; answers to older ones are ignored.
         var number: UInt64
         var asked: NIODeadline
+        /// Whether a marker has come since the question, so that a yes proves nothing.
         var isVoid = false
         /// Whether the producer has no transaction open here.
         var begins: Bool

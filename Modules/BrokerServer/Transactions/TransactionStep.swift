@@ -66,7 +66,7 @@ enum TransactionRules {
     /// The most that the partitions of one transaction may take in its record, in bytes.
     static let partitionBytesMax = 900_000
 
-    /// Whether a text can be a transactional id: those of a record have 16-bit lengths.
+    /// Whether a text can be a transactional id: a record stores its length in 16 bits.
     static func isValid(id: String) -> Bool { (1...Int(Int16.max)).contains(id.utf8.count) }
 
     /// Says what has to happen.
@@ -222,7 +222,7 @@ enum TransactionRules {
         switch current.state {
         case .ongoing:
             var next = current
-            // The epoch goes on, and partitions would refuse a marker of version 2 that has it.
+            // The epoch stays, and partitions take a marker of version 2 only with a new epoch.
             next.clientVersion = 0
             return .write(prepared(next, commits: commits, now), TransactionAnswer())
         case .completeCommit where commits, .completeAbort where !commits: return .accept
@@ -232,8 +232,8 @@ enum TransactionRules {
 
     /// An end that gives the producer its next epoch (KIP-890).
     ///
-    /// An epoch belongs to one transaction, so it tells a repeated request, which has the epoch
-    /// before, from a next one:
+    /// Each transaction has an epoch of its own. So a request with the previous epoch is a repeated
+    /// one, and a request with the present epoch is new:
     ///
     /// | state | repeated abort | repeated commit | abort | commit |
     /// |---|---|---|---|---|

@@ -204,6 +204,8 @@ extension TransactionsPartition {
         take(Job(id: id, request: request, completions: [completion], deadline: deadline))
     }
 
+    /// Does what the rules say for a request, or lets it wait while its id is being changed.
+    ///
     /// - Parameters:
     ///   - freshID: an unused producer id, if one was fetched.
     ///   - isProven: whether this broker has led since the request came.

@@ -101,6 +101,7 @@ extension ModernGroup {
             !member.knowsAssignment || beat.epoch != member.assignment.epoch || beat.topics != nil
         // The members of share groups never say what they have.
         if kind == .share { member.knowsAssignment = true }
+        // Stored twice: this brings `behind` up to date, which the next line needs.
         put(member, as: beat.memberID)
         member.isAttentive =
             behind.contains(beat.memberID) || planning.isDue || planning.isUnderWay
