@@ -136,7 +136,7 @@ public struct LogInspector: Sendable {
     /// Its groups in order.
     public let groups: [InspectedGroup]
     /// What is wrong with the directory as a whole.
-    public let problems: [LogProblem]
+    public private(set) var problems: [LogProblem]
 
     let files: any FileStore
     private let wal: [WALScanner.File]
@@ -169,6 +169,25 @@ public struct LogInspector: Sendable {
             }
         }
         return try LogInspector(path, files)
+    }
+
+    /// Like ``open(_:files:)``, but the first read that the disk refuses is a problem of its own.
+    ///
+    /// A daemon does not start then, even if it could do without these bytes. And what looks
+    /// damaged may be whole.
+    public static func openNamingRefusedRead(
+        _ path: String,
+        files: any FileStore
+    ) throws(RaftLogError) -> LogInspector {
+        let strict = StrictFiles(files)
+        let first = try? open(path, files: strict)
+        do throws(DiskError) { try strict.finish() } catch {
+            guard var inspector = try? open(path, files: files) else { throw .disk(error) }
+            inspector.problems.insert(LogProblem("\(error)"), at: 0)
+            return inspector
+        }
+        if let first { return first }
+        return try open(path, files: files)
     }
 
     private init(_ path: String, _ files: any FileStore) throws(RaftLogError) {

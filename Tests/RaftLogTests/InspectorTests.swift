@@ -52,6 +52,20 @@ import Testing
         return all
     }
 
+    @Test(arguments: Checkpoint.names)
+    func `a read that the disk refuses is named`(name: String) throws {
+        let harness = try Harness()
+        _ = try Self.fill(harness, count: 3)
+        try harness.close()
+        let sound = try LogInspector.openNamingRefusedRead(Harness.root, files: harness.files)
+        #expect(sound.problems.isEmpty)
+        let path = "\(Harness.root)/\(name)"
+        harness.files.breakSector(of: path, at: 0)
+        let broken = try LogInspector.openNamingRefusedRead(Harness.root, files: harness.files)
+        #expect(broken.problems.first?.text.hasPrefix("read \(path): error 5") == true)
+        #expect(broken.group(1001) != nil)
+    }
+
     @Test func `a log that was closed is sound, in several segments`() throws {
         let harness = try Harness()
         let log = try Self.fill(harness, count: 100)

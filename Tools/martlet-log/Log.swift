@@ -27,7 +27,7 @@ func inspect(_ path: String) throws(ToolFailure) -> LogInspector {
         throw ToolFailure(.usage, "there is no directory '\(path)'")
     }
     do throws(RaftLogError) {
-        return try LogInspector.open(path, files: files)
+        return try LogInspector.openNamingRefusedRead(path, files: files)
     } catch {
         switch error {
         case .notADataDirectory:
@@ -37,6 +37,8 @@ func inspect(_ path: String) throws(ToolFailure) -> LogInspector {
                 advice: "Name what data_directory says in the broker's or controller's settings."
             )
         case .damaged(let file, let reason): throw ToolFailure(.refused, "\(file): \(reason)")
+        case .disk(let error) where error.isUnreadable:
+            throw ToolFailure(.refused, "\(error)", advice: "Look at the disk: dmesg; smartctl -a.")
         case .disk(let error):
             throw ToolFailure(
                 .refused,
