@@ -126,8 +126,10 @@ struct Retention: Equatable, Sendable {
         // A timestamp that lies in the future does not keep a segment open.
         let began = log.open.time < 0 ? noticed : min(log.open.time, noticed)
         let isOld = now - began >= segmentMilliseconds || isExpired(log.open.maxTimestamp, now)
-        // Old timestamps do not end one with every record.
-        let isOver = isOld && now - noticed >= Self.segmentMillisecondsMin
+        // If no bytes are kept, even the newest records go, and they can only once it has ended.
+        let isUnwanted = bytes == 0 && log.openCount > 0
+        // Neither that nor old timestamps end one with every record.
+        let isOver = (isOld || isUnwanted) && now - noticed >= Self.segmentMillisecondsMin
         // Notes alone do not end one every second: each end costs a saved state.
         let isWorthless = log.start >= log.open.end && (!hasNotes || log.open.maxTimestamp >= 0)
         return isOver || (isWorthless && now - noticed >= Self.worthlessMillisecondsMin)

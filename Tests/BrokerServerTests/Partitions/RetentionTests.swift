@@ -76,6 +76,23 @@ import Testing
         }
     }
 
+    @Test func `if no bytes are kept, the open segment goes after a minute`() {
+        let none = [ConfigEntry("retention.bytes", "0")]
+        let retention = Retention(TopicConfigs(none), place: 0)
+        let open = LogHistory.Segment(end: 9, bytes: 100, maxTimestamp: 0, time: 0)
+        var log = LogHistory(start: 0, ended: [], open: open)
+        let compacted = [ConfigEntry("cleanup.policy", "compact")] + none
+        #expect(Self.command(compacted, log, hours: 1) == nil)
+        #expect(Self.command([ConfigEntry("retention.bytes", "1")], log, hours: 1) == nil)
+        #expect(retention.command(for: log, now: 59_999, noticed: 0) == nil)
+        #expect(retention.command(for: log, now: 60_000, noticed: 0) == .endSegment(time: 60_000))
+        log.apply(.endSegment(time: 60_000), at: 9)
+        #expect(Self.command(none, log, hours: 1) == .trim(9))
+        log.apply(.trim(9), at: 9)
+        log.appendNote(bytes: 100, isOfShares: true)
+        #expect(retention.command(for: log, now: 200_000, noticed: 60_000, hasNotes: true) == nil)
+    }
+
     @Test func `a time is looked for from the first segment on that may have it`() {
         var history = Self.history(segments: 3, bytes: 10)
         let hour: Int64 = 3_600_000
