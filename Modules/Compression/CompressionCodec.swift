@@ -60,6 +60,20 @@ extension CompressionCodec {
         }
     }
 
+    /// How many bytes are compressed in about half a second, even if they were chosen to be slow.
+    ///
+    /// Measured with random texts of two letters: the highest levels of gzip and lz4 need 5 and 8
+    /// seconds for one MiB of them.
+    public func quickBytesMax(level: Int?) -> Int {
+        switch (self, level ?? 0) {
+        case (.none, _), (.snappy, _), (.lz4, ...2), (.lz4, 9), (.zstd, ...3): 64 << 20
+        case (.gzip, ...6), (.zstd, ...9): 4 << 20
+        case (.gzip, 7), (.lz4, ...8), (.zstd, ...12): 1 << 20
+        case (.zstd, _): 256 << 10
+        case (.gzip, _), (.lz4, _): 64 << 10
+        }
+    }
+
     /// Decompresses the records of a batch into at most `limit` bytes.
     ///
     /// - Throws: ``CompressionError/tooLarge(limit:)`` as soon as it is known that there are more

@@ -11,7 +11,8 @@ import RecordBatch
 ///
 /// That thread does only as much work as the bytes of a batch pay for. A *dense* batch, whose
 /// records are far longer than itself, goes to a second thread, where addresses take turns. So 2 KB
-/// that hold 64 MiB delay nobody who sends usual data.
+/// that hold 64 MiB delay nobody who sends usual data. A batch also counts as dense if it may take
+/// long to compress it as its topic wants.
 ///
 /// - Thread: the event loop of its shard, on which completions come too.
 /// - Invariant: the batches of one connection are completed in the order in which they came, since
@@ -37,7 +38,10 @@ final class RecordInspector {
 
         /// The result for a usual batch; nil for a dense one.
         fileprivate var usualResult: Inspected? {
-            let limit = bytes.readableBytes * RecordInspector.usualRatioMax
+            var limit = bytes.readableBytes * RecordInspector.usualRatioMax
+            if let codec = rules.codec, mayChange {
+                limit = min(limit, codec.quickBytesMax(level: rules.compressionLevel))
+            }
             guard limit < rules.decompressedBytesMax else { return result }
             var narrow = self
             narrow.rules.decompressedBytesMax = limit

@@ -268,6 +268,26 @@ func testBatch(
         #expect(done == [5, 0, 1, 4, 40, 2, 3])
     }
 
+    @Test(arguments: [-1, 9])
+    func `a batch that may be slow to compress delays no usual ones`(level: Int) throws {
+        let second = ManualExecutor()
+        let inspector = makeInspector(dense: second)
+        var rules = RecordRules()
+        (rules.codec, rules.compressionLevel) = (.gzip, level)
+        let connections = [Connection(), Connection()]
+        var done: [Int] = []
+        for (place, size) in [100_000, 100].enumerated() {
+            let plain = try testBatch([String(repeating: "0", count: size)], codec: .none)
+            try inspect(inspector, plain, of: connections[place], rules: rules) { refusal in
+                if refusal == nil { done.append(place) }
+            }
+        }
+        while thread.runOne() { loop.run() }
+        #expect(done == (level == 9 ? [1] : [0, 1]))
+        while second.runOne() { loop.run() }
+        #expect(done.sorted() == [0, 1])
+    }
+
     @Test func `batches that have waited for too long are refused without a look`() throws {
         let second = ManualExecutor()
         let inspector = makeInspector(dense: second, turnTimeMax: .zero)
