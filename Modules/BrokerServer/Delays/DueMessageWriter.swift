@@ -208,9 +208,15 @@ extension DueMessageWriter {
         }
         guard let codec = rules.codec else { return builder.build() }
         let packed = try? builder.build(codec: codec.rawValue) {
-            try codec.compress($0, level: rules.compressionLevel)
+            try codec.compress($0, level: level(for: codec, wanted: rules.compressionLevel))
         }
         return packed ?? builder.build()
+    }
+
+    /// The topic's level, or nil for the default if it may be slow: due messages are compressed by
+    /// a thread that reads the disk for everybody.
+    static func level(for codec: CompressionCodec, wanted: Int?) -> Int? {
+        codec.quickBytesMax(level: wanted) > bytesMax ? wanted : nil
     }
 }
 

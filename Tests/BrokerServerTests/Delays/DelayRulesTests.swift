@@ -78,6 +78,12 @@ import Testing
         #expect(RetryBackoff(first: 1 << 34, last: 5).milliseconds(afterDelivery: .max) == 1 << 34)
     }
 
+    @Test(arguments: [(CompressionCodec.gzip, 6), (.lz4, 2), (.lz4, 9), (.zstd, 9)])
+    func `due messages are not compressed at slow levels`(codec: CompressionCodec, quick: Int) {
+        #expect(DueMessageWriter.level(for: codec, wanted: quick) == quick)
+        #expect(DueMessageWriter.level(for: codec, wanted: quick + 1) == nil)
+    }
+
     @Test(arguments: CompressionCodec.allCases)
     func `plain records keep their offsets and their codec`(codec: CompressionCodec) throws {
         let later = ["martlet-delay": "1s"]
