@@ -74,6 +74,15 @@ extension CompressionCodec {
         }
     }
 
+    /// Compresses at a level, or at the default one if that level may take more than 8 seconds.
+    public func compress(
+        _ bytes: [UInt8],
+        preferringLevel level: Int?
+    ) throws(CompressionError) -> [UInt8] {
+        let quick = quickBytesMax(level: level)
+        return try compress(bytes, level: bytes.count <= 16 * quick ? level : nil)
+    }
+
     /// Decompresses the records of a batch into at most `limit` bytes.
     ///
     /// - Throws: ``CompressionError/tooLarge(limit:)`` as soon as it is known that there are more

@@ -141,3 +141,14 @@ private func bytes(hex: String) -> [UInt8] {
         #expect(CompressionCodec(name: "brotli") == nil)
     }
 }
+
+@Suite struct PreferredLevelTests {
+    @Test(arguments: [(1 << 20, 9), ((1 << 20) + 1, 6)])
+    func `records that could take minutes get the default level`(count: Int, level: Int) throws {
+        let (gzip, bytes) = (CompressionCodec.gzip, [UInt8](repeating: 7, count: count))
+        let packed = try gzip.compress(bytes, preferringLevel: 9)
+        // The header of a gzip stream tells these two levels apart.
+        let fitting = try [6, 9].filter { try gzip.compress(bytes, level: $0) == packed }
+        #expect(fitting == [level])
+    }
+}

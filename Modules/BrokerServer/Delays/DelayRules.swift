@@ -198,7 +198,8 @@ struct PlainRecords {
         header.recordCount = count
         header.maxTimestamp = maxTimestamp
         header.attributes = .init(rawValue: header.attributes.rawValue & ~7 | Int16(codec.rawValue))
-        return ByteBuffer(bytes: header.batch(of: try codec.compress(bytes, level: level)))
+        let packed = try codec.compress(bytes, preferringLevel: level)
+        return ByteBuffer(bytes: header.batch(of: packed))
     }
 }
 

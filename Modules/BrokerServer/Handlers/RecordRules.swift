@@ -166,7 +166,7 @@ struct RecordRules: Equatable, Sendable {
         _ codec: CompressionCodec,
         behind batch: UnsafeRawBufferPointer
     ) throws(CompressionError) -> Result<ByteBuffer, ProduceRefusal> {
-        let packed = try codec.compress(records, level: compressionLevel)
+        let packed = try codec.compress(records, preferringLevel: compressionLevel)
         let size = RecordBatchHeader.size + packed.count
         guard size <= messageBytesMax else {
             let form = codec.rawValue == 0 ? "uncompressed" : "compressed by \(codec.name)"
