@@ -130,7 +130,8 @@ extension ControllerLink {
         while true {
             let start = NIODeadline.now()
             do {
-                return try await ask(request, for: requester)
+                // Only changes have time to wait. Questions are many, and can be asked again.
+                return try await ask(request, for: requester, checksFirst: start < end)
             } catch {
                 switch error {
                 case .noControllerLeader: break

@@ -172,11 +172,13 @@ public actor ControllerLink {
     /// - Parameters:
     ///   - requester: the client's user who wants it; nil if it is this broker itself.
     ///   - limit: the time for each attempt; that of the settings if nil.
+    ///   - checksFirst: whether the leader must answer a short question before it gets the request.
     public func ask<Request: InterBrokerRequest>(
         _ request: Request,
         for requester: Requester? = nil,
         attempts: Int = 10,
-        within limit: Duration? = nil
+        within limit: Duration? = nil,
+        checksFirst: Bool = false
     ) async throws(InterBrokerError) -> Request.Response {
         var last: InterBrokerError?
         for attempt in 0..<attempts {
@@ -187,6 +189,11 @@ public actor ControllerLink {
                 continue
             }
             guard let target = await findLeader() else { continue }
+            if checksFirst, await isSilent(target) {
+                forgetLeader(target)
+                last = nil
+                continue
+            }
             do {
                 let answer = try await communicator(within: limit, for: requester)
                     .send(request, to: target)
@@ -213,6 +220,23 @@ public actor ControllerLink {
             return full.contains(address) ? "\(address) (its disk is full)" : address
         }
         throw last ?? .noControllerLeader(addresses: addresses.joined(separator: ", "))
+    }
+
+    /// Whether a controller cannot be reached, or takes a question and says nothing.
+    ///
+    /// The kernel takes requests for a frozen process. A change that lies there cannot be sent to
+    /// the next leader, because nobody knows whether it was made.
+    private func isSilent(_ target: InterBrokerTarget) async -> Bool {
+        do throws(InterBrokerError) {
+            _ = try await communicator(within: configuration.patience)
+                .send(ControllerDiscoverRequest(), to: target)
+            return false
+        } catch {
+            switch error {
+            case .deadlineExceeded, .connectFailed: return !Task.isCancelled
+            default: return false
+            }
+        }
     }
 
     /// Learns from an error about the controller that was asked, and says whether the request may

@@ -16,6 +16,8 @@ import Testing
         let refusalsLeft: Atomic<Int>
         let losesAnswers: Bool
         let orders = Atomic(0)
+        /// For each of the first calls, whether it is taken and never answered.
+        let silences = Mutex<[Bool]>([])
         /// Requests for new topics, which are never answered.
         let creations = Mutex<[UnsafeContinuation<Void, Never>]>([])
 
@@ -30,6 +32,9 @@ import Testing
         ) async throws(InterBrokerError) -> Request.Response {
             guard refusalsLeft.subtract(1, ordering: .relaxed).oldValue <= 0 else {
                 throw .connectFailed(address: target.address, reason: "connection refused")
+            }
+            if silences.withLock({ !$0.isEmpty && $0.removeFirst() }) {
+                throw .deadlineExceeded(address: target.address)
             }
             var found = ControllerDiscoverResponse(
                 leaderID: 1,
@@ -96,6 +101,14 @@ import Testing
 
     @Test func `a change waits until a controller leads`() async throws {
         let controller = Controller(refusals: 35)
+        #expect(try await Self.ask(controller, waiting: .seconds(30)) == nil)
+        #expect(controller.orders.load(ordering: .relaxed) == 1)
+    }
+
+    @Test func `a change is not left with a leader that has frozen`() async throws {
+        let controller = Controller(refusals: 0)
+        // It freezes just after it was found.
+        controller.silences.withLock { $0 = [false, true] }
         #expect(try await Self.ask(controller, waiting: .seconds(30)) == nil)
         #expect(controller.orders.load(ordering: .relaxed) == 1)
     }
