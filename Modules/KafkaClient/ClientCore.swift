@@ -13,6 +13,9 @@ final class ClientCore {
         case open(BrokerConnection)
     }
 
+    /// How long an address has to take the first connection, before the next one is called, too.
+    private static let headStart = TimeAmount.milliseconds(250)
+
     let loop: any EventLoop
     let options: ClientOptions
     private var bootstrap: [Address]
@@ -110,13 +113,19 @@ final class ClientCore {
                 addresses.append(address)
             }
         }
-        open(
-            firstOf: addresses,
-            tried: [],
-            reason: "no address was given",
-            strange: nil,
-            completion
-        )
+        var waiter: Completion<BrokerConnection>? = completion
+        // A machine that is off refuses nothing, and a tool would give up while it waits for it.
+        for (place, address) in bootstrap.enumerated().dropFirst() {
+            after(Self.headStart * place) { [self] in
+                guard waiter != nil, silence != nil || links[address] != nil else { return }
+                connection(to: address) { result in
+                    if case .success = result { waiter.take()?(result) }
+                }
+            }
+        }
+        open(firstOf: addresses, tried: [], reason: "no address was given", strange: nil) {
+            waiter.take()?($0)
+        }
     }
 
     /// Gives a connection to an address, or to any broker if there is none.

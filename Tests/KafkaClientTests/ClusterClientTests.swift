@@ -3,6 +3,7 @@ import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
+import NIOPosix
 import Testing
 
 @Suite struct ClusterClientTests {
@@ -76,6 +77,30 @@ import Testing
         await #expect(throws: KafkaClientError.self) { try await client.describe(topics: nil) }
         await client.close()
         await broker.stop()
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `a machine that is off does not keep the client from the next one`() async throws {
+        // While a listener's queue is full, the kernel drops further calls without a word.
+        let group = MultiThreadedEventLoopGroup.singleton
+        let listener = try await ServerBootstrap(group: group)
+            .serverChannelOption(.backlog, value: 1)
+            .serverChannelOption(.autoRead, value: false)
+            .bind(host: "127.0.0.1", port: 0).get()
+        let off = Address(host: "127.0.0.1", port: try #require(listener.localAddress?.port))
+        var channels = [listener]
+        for _ in 0..<2 {
+            let call = ClientBootstrap(group: group).connect(host: off.host, port: off.port)
+            channels.append(try await call.get())
+        }
+        let broker = try await FakeBroker.start()
+        var options = ClientOptions()
+        options.connectTimeout = .seconds(90)
+        let client = ClusterClient(bootstrap: [off, broker.address], options: options)
+        #expect(try await client.describe(topics: nil).topics.isEmpty)
+        await client.close()
+        await broker.stop()
+        for channel in channels { channel.close(promise: nil) }
     }
 
     @Test func `a broker that has not joined a cluster is passed over, or named`() async throws {
