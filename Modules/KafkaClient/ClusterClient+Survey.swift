@@ -203,7 +203,10 @@ extension ClusterDescription {
     /// one says. A topic exists if half of the brokers know it: one that hears no controllers
     /// knows neither what was created nor what was deleted since.
     public init?(joining views: [BrokerView]) {
-        guard let first = views.first else { return nil }
+        // A broker that has lost its data knows no cluster until it hears a controller, and names
+        // no broker. It has no say in which topics exist.
+        let informed = views.filter { !$0.cluster.brokers.isEmpty }
+        guard let first = informed.first ?? views.first else { return nil }
         self = first.cluster
         let answering = views.map(\.broker)
         for broker in views.flatMap(\.cluster.brokers)
@@ -220,7 +223,7 @@ extension ClusterDescription {
                 known[topic.name, default: []].append((view.broker, topic))
             }
         }
-        topics = known.values.filter { $0.count * 2 >= views.count }
+        topics = known.values.filter { $0.count * 2 >= informed.count }
             .map { Self.join($0, answering) }
             .sorted { $0.name < $1.name }
     }

@@ -82,6 +82,13 @@ import Testing
         #expect(own.leader == 2 && own.inSync == [2])
     }
 
+    @Test func `brokers that have lost their data do not outvote the one that knows`() throws {
+        let empty = [1, 2].map { view(of: $0, brokers: [], leader: -1, topics: []) }
+        let cluster = try #require(ClusterDescription(joining: empty + [view(of: 3, leader: 2)]))
+        #expect(cluster.topics.flatMap(\.partitions).map(\.leader) == [-1])
+        #expect(cluster.brokers.map(\.id) == [1, 2, 3])
+    }
+
     @Test func `of two that say they lead the newer one does`() throws {
         let cluster = try #require(
             ClusterDescription(joining: [
