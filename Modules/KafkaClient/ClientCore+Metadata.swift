@@ -91,13 +91,17 @@ extension ClientCore {
         connection(to: address, completion)
     }
 
-    /// Gives the connection to the broker that takes administrative requests.
+    /// Gives the connection to the broker that takes administrative requests, or else to any.
+    ///
+    /// While no controller leads, the metadata go on naming a broker that is gone. Every other one
+    /// takes these requests, too.
     func controllerConnection(_ completion: @escaping Completion<BrokerConnection>) {
         guard let address = brokers[controllerID] else { return anyConnection(completion) }
         connection(to: address) { [self] result in
-            guard case .failure = result else { return completion(result) }
+            guard case .failure(let error) = result else { return completion(result) }
             controllerID = -1
-            completion(result)
+            guard error.isUnreachable else { return completion(result) }
+            anyConnection(completion)
         }
     }
 }

@@ -137,6 +137,14 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `another broker is asked while the one for administration is gone`() async throws {
+        let (broker, client) = try await Self.setUp(deadline: .zero)
+        await broker.with { $0.clusterBrokers = [0: Address(host: "127.0.0.1", port: 1)] }
+        #expect(try await client.delete(topics: ["orders"]).map(\.error) == [nil])
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `validating creates nothing`() async throws {
         let (broker, client) = try await Self.setUp()
         let outcome = try await client.create(
