@@ -23,7 +23,7 @@ public struct ReloadReport: Equatable, Sendable, CustomStringConvertible {
         if !waiting.isEmpty {
             parts.append("a restart is needed for \(waiting.joined(separator: ", "))")
         }
-        return parts.isEmpty ? "nothing has changed" : parts.joined(separator: "; ")
+        return parts.isEmpty ? "no setting has changed" : parts.joined(separator: "; ")
     }
 }
 

@@ -145,7 +145,7 @@ import Testing
     @Test func `a reload applies what can be applied at once`() throws {
         let common = try makeParts()
         let reload = common.settingsReload()
-        #expect(try reload.reload().description == "nothing has changed")
+        #expect(try reload.reload().description == "no setting has changed")
         try write("log_level: error\npeer_allow_list: [10.0.0.0/8]\nwal_files: 5\n")
         let report = try reload.reload()
         #expect(report.applied == ["peer_allow_list", "log_level"])

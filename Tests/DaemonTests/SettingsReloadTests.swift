@@ -42,7 +42,7 @@ import Testing
     {
         let stage = Stage()
         let reload = stage.makeReload()
-        #expect(try reload.reload().description == "nothing has changed")
+        #expect(try reload.reload().description == "no setting has changed")
         stage.file.withLock { $0 = Numbers(level: 2, files: 5) }
         #expect(
             try reload.reload().description == "applied level; a restart is needed for files"
@@ -62,6 +62,6 @@ import Testing
         #expect(throws: Bad.self) { try reload.reload() }
         #expect(stage.effect.withLock { $0 } == 1)
         stage.file.withLock { $0 = Numbers() }
-        #expect(try reload.reload().description == "nothing has changed")
+        #expect(try reload.reload().description == "no setting has changed")
     }
 }

@@ -92,8 +92,8 @@ t "a good file is taken again" systemctl reload brokerd
 wait_for 3 '[[ "$(p StatusText brokerd)" != *refused* ]]'
 has "and STATUS is clean" "$(p StatusText brokerd)" "0 under-replicated"
 t "controllerd reloads" systemctl reload controllerd
-has "and says that nothing has changed" "$(j -u controllerd -o cat -g reloaded)" \
-    "settings reloaded: nothing has changed"
+has "and says that no setting has changed" "$(j -u controllerd -o cat -g reloaded)" \
+    "settings reloaded: no setting has changed"
 eq "messages flow on" "$(consume)" hello
 
 section "kill -9"
