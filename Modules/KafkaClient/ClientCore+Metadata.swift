@@ -97,7 +97,15 @@ extension ClientCore {
     /// takes these requests, too.
     func controllerConnection(_ completion: @escaping Completion<BrokerConnection>) {
         guard let address = brokers[controllerID] else { return anyConnection(completion) }
+        var waiter: Completion<BrokerConnection>? = completion
+        after(Self.patience) { [self] in
+            guard waiter != nil else { return }
+            anyConnection { result in
+                if case .success = result { waiter.take()?(result) }
+            }
+        }
         connection(to: address) { [self] result in
+            guard let completion = waiter.take() else { return }
             guard case .failure(let error) = result else { return completion(result) }
             controllerID = -1
             guard error.isUnreachable else { return completion(result) }

@@ -15,6 +15,8 @@ final class ClientCore {
 
     /// How long an address has to take the first connection, before the next one is called, too.
     private static let headStart = TimeAmount.milliseconds(250)
+    /// How long a broker has for its first answers, before another one is called, too.
+    static let patience = TimeAmount.seconds(1)
 
     let loop: any EventLoop
     let options: ClientOptions
@@ -116,12 +118,17 @@ final class ClientCore {
         var waiter: Completion<BrokerConnection>? = completion
         // A machine that is off refuses nothing, and a tool would give up while it waits for it.
         for (place, address) in bootstrap.enumerated().dropFirst() {
-            after(Self.headStart * place) { [self] in
-                guard waiter != nil, silence != nil || links[address] != nil else { return }
+            let callToo = { [self] in
+                guard waiter != nil else { return }
                 connection(to: address) { result in
                     if case .success = result { waiter.take()?(result) }
                 }
             }
+            after(Self.headStart * place) { [self] in
+                if silence != nil || links[address] != nil { callToo() }
+            }
+            // The kernel takes connections for a frozen broker. A login takes time, too.
+            after(Self.patience * place, callToo)
         }
         open(firstOf: addresses, tried: [], reason: "no address was given", strange: nil) {
             waiter.take()?($0)

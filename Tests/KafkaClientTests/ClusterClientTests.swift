@@ -145,6 +145,25 @@ import Testing
         await broker.stop()
     }
 
+    @Test(.timeLimit(.minutes(1)))
+    func `a frozen broker is not waited for where any other will do`() async throws {
+        let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .serverChannelOption(.autoRead, value: false)
+            .bind(host: "127.0.0.1", port: 0).get()
+        let frozen = Address(host: "127.0.0.1", port: try #require(listener.localAddress?.port))
+        let broker = try await FakeBroker.start()
+        await broker.create("orders", partitions: 1)
+        // It is the first address, and the broker for administration.
+        await broker.with { $0.clusterBrokers = [0: frozen] }
+        var options = ClientOptions()
+        options.connectTimeout = .seconds(90)
+        let client = ClusterClient(bootstrap: [frozen, broker.address], options: options)
+        #expect(try await client.delete(topics: ["orders"]).map(\.error) == [nil])
+        await client.close()
+        await broker.stop()
+        listener.close(promise: nil)
+    }
+
     @Test func `validating creates nothing`() async throws {
         let (broker, client) = try await Self.setUp()
         let outcome = try await client.create(
