@@ -1,6 +1,7 @@
 import KafkaProtocol
 import Model
 import NIOCore
+import Synchronization
 
 // Topics, settings and what the cluster looks like.
 extension ClusterClient {
@@ -36,24 +37,35 @@ extension ClusterClient {
 
     /// Creates topics, or only asks whether they could be.
     ///
+    /// - Parameter missing: topics that the caller has just seen not to exist. If the request has
+    ///   to be sent again and finds one of them, the earlier try counts as having created it. That
+    ///   is likely, but no proof: it is not for callers who fill or delete what they have created.
     /// - Throws: when no broker takes the request; what became of each topic is in its outcome.
     public func create(
         topics: [NewTopic],
-        validateOnly: Bool = false
+        validateOnly: Bool = false,
+        missing: Set<String> = []
     ) async throws(KafkaClientError) -> [TopicOutcome] {
         var request = CreateTopicsRequest()
         request.timeoutMs = Int32(clamping: options.requestTimeout.nanoseconds / 1_500_000)
         request.validateOnly = validateOnly
         request.topics = topics.map(CreateTopicsRequest.CreatableTopic.init)
-        let response: CreateTopicsResponse = try await atController(.createTopics, request) {
-            $0.topics.map(\.errorCode)
-        }
+        let tries = Mutex(0)
+        let response: CreateTopicsResponse = try await atController(
+            .createTopics,
+            request,
+            codes: { $0.topics.map(\.errorCode) },
+            onSend: { tries.withLock { $0 += 1 } }
+        )
+        let own = tries.withLock { $0 } > 1 && !validateOnly ? missing : []
+        let exists = KafkaError.topicAlreadyExists.rawValue
         return response.topics.map {
-            TopicOutcome(
+            let code = $0.errorCode == exists && own.contains($0.name) ? 0 : $0.errorCode
+            return TopicOutcome(
                 name: $0.name,
                 partitions: $0.numPartitions,
                 replicationFactor: $0.replicationFactor,
-                error: KafkaClientError(code: $0.errorCode, message: $0.errorMessage)
+                error: KafkaClientError(code: code, message: $0.errorMessage)
             )
         }
     }
@@ -183,7 +195,8 @@ extension ClusterClient {
     func atController<Request: KafkaMessage, Response: KafkaMessage>(
         _ api: ApiKey,
         _ request: Request,
-        codes: @escaping @Sendable (Response) -> [Int16]
+        codes: @escaping @Sendable (Response) -> [Int16],
+        onSend: @escaping @Sendable () -> Void = {}
     ) async throws(KafkaClientError) -> Response {
         _ = try? await once { core, done in core.describe([], done) }
         return try await retrying { core, done in
@@ -191,6 +204,7 @@ extension ClusterClient {
                 switch result {
                 case .failure(let error): done(.failure(error))
                 case .success(let connection):
+                    onSend()
                     core.call(api, request, over: connection) {
                         (result: Result<Response, KafkaClientError>) in
                         done(

@@ -164,6 +164,21 @@ import Testing
         listener.close(promise: nil)
     }
 
+    @Test func `a topic that an earlier try has created counts as created`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with {
+            $0.mischief = { api, count in api == .createTopics && count == 1 ? .doAndDrop : .none }
+        }
+        let topics = ["new", "orders"].map { NewTopic(name: $0, partitions: 1) }
+        let exists = KafkaClientError.refused(.topicAlreadyExists, message: "it is there")
+        let twice = try await client.create(topics: topics, missing: ["new"])
+        #expect(twice.map(\.error) == [nil, exists])
+        let once = try await client.create(topics: topics, missing: ["new"])
+        #expect(once.map(\.error) == [exists, exists])
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `validating creates nothing`() async throws {
         let (broker, client) = try await Self.setUp()
         let outcome = try await client.create(

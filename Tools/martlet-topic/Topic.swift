@@ -86,7 +86,12 @@ struct Create: ToolCommand {
             )
         }
         try await cluster.withClient("martlet-topic") { client in
-            let outcomes = try await client.create(topics: topics, validateOnly: dryRun)
+            let present = try await client.describe(topics: nil).topics.map(\.name)
+            let outcomes = try await client.create(
+                topics: topics,
+                validateOnly: dryRun,
+                missing: Set(topics.map(\.name)).subtracting(present)
+            )
             var failures: [(name: String, error: KafkaClientError)] = []
             for outcome in outcomes {
                 if case .refused(.topicAlreadyExists, _) = outcome.error, ifNotExists {
