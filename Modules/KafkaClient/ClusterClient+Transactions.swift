@@ -220,3 +220,11 @@ public struct PartitionProducer: Equatable, Sendable {
         transactionStart = state.currentTxnStartOffset >= 0 ? state.currentTxnStartOffset : nil
     }
 }
+
+extension ClusterDescription {
+    /// Whether some transactional ids have no coordinator now; needs all topics.
+    public var lacksTransactionCoordinator: Bool {
+        let states = topics.first { $0.name == TopicName.transactionState.text }
+        return states?.partitions.contains { $0.leader < 0 } ?? false
+    }
+}

@@ -57,7 +57,14 @@ struct List: ToolCommand {
 
     func perform() async throws {
         let known = try await cluster.withClient("martlet-txn") { client in
-            try await client.transactions(states: state)
+            let known = try await client.transactions(states: state)
+            if try await client.describe(topics: nil).lacksTransactionCoordinator {
+                Terminal.say(
+                    "martlet txn: warning: transactions may be missing, since not all coordinators "
+                        + "answer; `martlet cluster doctor` says why"
+                )
+            }
+            return known
         }
         let transactions = known.filter { all || !state.isEmpty || $0.isOpen }
             .sorted { ($0.start ?? .max, $0.id) < ($1.start ?? .max, $1.id) }
