@@ -84,6 +84,7 @@ public final class BatchCleaner: Sendable {
         /// behind their last marker.
         var writers: Set<Int64> = []
         var tally = Tally()
+        var bytesUnpacked = 0
     }
 
     private let plan: Plan
@@ -109,6 +110,22 @@ public final class BatchCleaner: Sendable {
 
     /// What came of it so far.
     public var tally: Tally { state.withLock { $0.tally } }
+
+    /// How many bytes were decompressed so far.
+    public var bytesUnpacked: Int { state.withLock { $0.bytesUnpacked } }
+
+    /// Reads a batch's records, and counts the work; nil if nobody can read them.
+    private func read(
+        _ header: RecordBatchHeader,
+        _ batch: [UInt8]
+    ) throws(RaftLogError) -> StoredRecords? {
+        let records = try StoredRecords(header, batch)
+        guard header.attributes.codec != 0 else { return records }
+        // The flaw of a batch may show only at its end.
+        let bytes = records?.withUnsafeBytes { $0.count } ?? Self.recordBytesMax
+        state.withLock { $0.bytesUnpacked += bytes }
+        return records
+    }
 }
 
 // MARK: Learning keys
@@ -123,7 +140,7 @@ extension BatchCleaner {
         guard let header = RecordBatchHeader(batch) else { return true }
         guard header.lastOffset < plan.end else { return false }
         guard header.lastOffset >= plan.start, !header.attributes.contains(.control),
-            !isAborted(header), let records = try StoredRecords(header, batch)
+            !isAborted(header), let records = try read(header, batch)
         else { return true }
         return state.withLock { state in
             if state.latest.count == 0, header.recordCount > plan.keysMax {
@@ -174,7 +191,7 @@ extension BatchCleaner {
                 return .nothing
             }
         }
-        guard let records = try StoredRecords(header, batch) else { return keepUnread() }
+        guard let records = try read(header, batch) else { return keepUnread() }
         let verdict = state.withLock { state in
             let verdict = records.withUnsafeBytes { judge($0, header, state) }
             state.tally.records += verdict.stays.count
@@ -323,7 +340,7 @@ extension BatchCleaner {
         _ batch: [UInt8]
     ) throws(RaftLogError) -> CleanedBatch {
         let hasRecords = state.withLock { $0.writers.remove(header.producerID) != nil }
-        guard !hasRecords, let records = try StoredRecords(header, batch),
+        guard !hasRecords, let records = try read(header, batch),
             records.withUnsafeBytes({ Self.isCommit($0, header) })
         else { return .whole }
         if let horizon = header.deleteHorizon { return plan.now < horizon ? .whole : .nothing }

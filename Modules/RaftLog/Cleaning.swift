@@ -37,6 +37,8 @@ final class Cleaning: @unchecked Sendable {
     private static let never = LogIndex(UInt64.max)
     /// About how many bytes of batches one slice reads.
     private static let sliceBytes = 512 << 10
+    /// A slice ends early when so many bytes were decompressed: its batches may hold gigabytes.
+    private static let sliceUnpackedBytes = 8 << 20
 
     private let directory: LogDirectory
     private let store: GroupStore
@@ -231,7 +233,9 @@ final class Cleaning: @unchecked Sendable {
             maxBytes: Self.sliceBytes,
             keepsDamaged: isOnlyCopy
         )
+        let enough = cleaner.bytesUnpacked + Self.sliceUnpackedBytes
         for batch in batches where !batch.isDamaged {
+            guard cleaner.bytesUnpacked < enough else { return (batch.row.index, false) }
             guard RecordBatchHeader(batch.bytes)?.recordCount != 0 else { continue }
             if try !cleaner.scan(batch.row, batch.bytes) { return (batch.row.index, true) }
         }
@@ -289,9 +293,13 @@ final class Cleaning: @unchecked Sendable {
             maxBytes: Self.sliceBytes,
             keepsDamaged: isOnlyCopy
         )
-        for batch in batches { try add(batch, to: base, isLearnt: batch.row.index < unlearnt) }
+        let enough = cleaner.bytesUnpacked + Self.sliceUnpackedBytes
+        var rest = batches[...]
+        while cleaner.bytesUnpacked < enough, let batch = rest.popFirst() {
+            try add(batch, to: base, isLearnt: batch.row.index < unlearnt)
+        }
         try reading { () throws(DiskError) in try base.flush() }
-        return next
+        return rest.first?.row.index ?? next
     }
 
     /// Writes what is left of a batch, if anything is.

@@ -17,6 +17,14 @@ public protocol LogCleaner: AnyObject, Sendable {
     ///
     /// In the second case what was older of its keys is gone: a deletion has nothing more to do.
     func clean(_ row: EntryRow, _ batch: [UInt8]) throws(RaftLogError) -> CleanedBatch
+
+    /// How many bytes it has decompressed so far: the size of a batch does not tell its work.
+    var bytesUnpacked: Int { get }
+}
+
+extension LogCleaner {
+    /// Nothing, for a cleaner that does not decompress.
+    public var bytesUnpacked: Int { 0 }
 }
 
 /// What is left of a batch after cleaning.

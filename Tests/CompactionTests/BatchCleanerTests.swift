@@ -140,6 +140,15 @@ struct StoredLog {
 }
 
 @Suite struct BatchCleanerTests {
+    @Test func `what is decompressed is counted`() throws {
+        var log = StoredLog()
+        try log.append([("a", String(repeating: "x", count: 100_000))], codec: .zstd)
+        let cleaner = BatchCleaner(.init(start: 0, end: 1, keysMax: 9, deleteRetention: 0, now: 0))
+        _ = try cleaner.scan(log.batches[0])
+        _ = try cleaner.clean(log.batches[0])
+        #expect(cleaner.bytesUnpacked / 100_000 == 2)
+    }
+
     @Test(arguments: CompressionCodec.allCases)
     func `the latest record of each key stays as it was`(codec: CompressionCodec) throws {
         var log = StoredLog()
