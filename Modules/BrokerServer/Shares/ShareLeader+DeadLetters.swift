@@ -16,6 +16,8 @@ struct ShareDeadLetters: Sendable {
 
     /// With so many bytes no further letter is written in the same batch.
     private static let bytesMax = 1 << 20
+    /// With so many bytes decompressed no further batch is opened: short ones may hold gigabytes.
+    private static let unpackedBytesMax = 8 << 20
     /// The largest record that a letter holds; the rest of its batch is for the history.
     private static let recordBytesMax = WriteRecordsRequest.batchBytesMax - 4_096
 
@@ -30,10 +32,13 @@ struct ShareDeadLetters: Sendable {
     ///   - origin: what all letters say of themselves.
     init(of runs: [ShareRun], in batches: ByteBuffer, from origin: DeadLetter) {
         last = (runs.first?.first ?? 0) - 1
+        var unpacked = 0
         for (header, bytes) in batches.recordBatches {
+            guard unpacked < Self.unpackedBytesMax else { return }
             let (first, end) = (header.baseOffset.rawValue, header.lastOffset.rawValue)
             let within = runs.filter { $0.first <= end && $0.last >= first }
-            let found = within.isEmpty ? [:] : Self.records(in: bytes, header, wanted: within)
+            let found =
+                within.isEmpty ? [:] : Self.records(in: bytes, header, wanted: within, &unpacked)
             for run in within.map({ $0.part(from: first, through: end) }) {
                 for offset in run.first...run.last {
                     var letter = origin
@@ -61,6 +66,9 @@ struct ShareDeadLetters: Sendable {
         if let found {
             // Cleaning may have taken it away.
             guard let stored = letter.offset.flatMap({ found[$0] }) else { return true }
+            // A large one may have millions of headers: it is read only as the first of a turn.
+            let isSlow = (Self.bytesMax...Self.recordBytesMax).contains(stored.bytes.count)
+            guard records.isEmpty || !isSlow else { return false }
             record.timestampDelta = stored.timestampDelta
             if let copy = Self.copy(of: stored) {
                 record = copy
@@ -93,16 +101,20 @@ struct ShareDeadLetters: Sendable {
     }
 
     /// Some records of a batch by offset; nil if it cannot be read.
+    ///
+    /// - Parameter unpacked: grows by the bytes that were decompressed.
     private static func records(
         in batch: ByteBuffer,
         _ header: RecordBatchHeader,
-        wanted: [ShareRun]
+        wanted: [ShareRun],
+        _ unpacked: inout Int
     ) -> [Int64: Stored]? {
         let plain = batch.withUnsafeReadableBytes { bytes in
             let packed = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
             let limit = max(RecordRules.decompressedBytesLeast, packed.count)
             return try? CompressionCodec.records(packed, of: header, limit: limit)
         }
+        unpacked += plain?.count ?? unpackedBytesMax
         guard let plain else { return nil }
         return try? plain.withUnsafeBytes { bytes -> [Int64: Stored] in
             var walk = RecordWalk(bytes, of: header)

@@ -54,6 +54,21 @@ import Testing
         #expect(turns.hasRoom(at: slow))
     }
 
+    @Test func `after a batch that holds much, the next one waits for another turn`() {
+        var batches = ByteBuffer()
+        for (offset, size) in [1, 9 << 20, 1].enumerated() {
+            var builder = RecordBatchBuilder()
+            builder.append(key: nil, value: [UInt8](repeating: 0, count: size), timestamp: 10)
+            let start = batches.writerIndex
+            batches.writeBytes(builder.build())
+            batches.setInteger(Int64(offset), at: start)
+        }
+        let given = ShareRun(first: 0, last: 2, deliveries: 1, state: .dead(.rejected))
+        let origin = DeadLetter(reason: "", deliveries: 0, topic: "t", partition: 0, timestamp: -1)
+        let letters = ShareDeadLetters(of: [given], in: batches, from: origin)
+        #expect(letters.last == 1 && letters.records.count == 2)
+    }
+
     /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
     @Test func `the headers of a record that no letter can hold are not read`() {
         let header = Record.Header(key: [1], value: [UInt8](repeating: 2, count: 450))
