@@ -224,13 +224,33 @@ extension ShareLeader {
         case .byDuration(let milliseconds):
             reading.insert(group)
             let time = max(0, service.now.unix - milliseconds)
-            ListOffsetsHandler.findByTime(time, partition) { [self] finding in
+            findInTurn(time) { [self] finding in
                 reading.remove(group)
                 switch finding {
                 case .found(let offset, _, _): begin(offset < 0 ? logEnd : offset)
+                // The member gets nothing this time, and fetches again.
+                case .failed(.requestTimedOut): completion(ShareFind())
                 case .failed(let error): completion(ShareFind(error: error))
                 }
             }
+        }
+    }
+
+    /// Searches by time, in turns with clients: many searches at once would hold up all reads.
+    private func findInTurn(
+        _ time: Int64,
+        _ answer: @escaping (ListOffsetsHandler.Finding) -> Void
+    ) {
+        guard let shard = service.shard else { return answer(.failed(.notLeaderOrFollower)) }
+        shard.searches.run(for: "share groups") { [self] done in
+            let end = { (finding: ListOffsetsHandler.Finding) in
+                answer(finding)
+                done()
+            }
+            guard let partition else { return end(.failed(.notLeaderOrFollower)) }
+            ListOffsetsHandler.findByTime(time, partition, end)
+        } refused: {
+            answer(.failed(.requestTimedOut))
         }
     }
 

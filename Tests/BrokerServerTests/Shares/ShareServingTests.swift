@@ -207,6 +207,32 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a group that begins at a time waits for its turn to search`() async throws {
+        let (broker, client) = try await start(group: [
+            "share.auto.offset.reset": "by_duration:PT1H"
+        ])
+        let gate = try await broker.reference.run { broker in
+            let gate = broker.eventLoop.makePromise(of: Void.self)
+            for _ in 0..<4 {
+                broker.shard.searches.run(for: "other") { done in
+                    gate.futureResult.assumeIsolated().whenComplete { _ in done() }
+                } refused: {
+                }
+            }
+            return gate
+        }
+        let answer = try await park(try await ShareMember("1", broker), [0], broker)
+        let now = try await broker.reference.run { $0.unixMilliseconds }
+        try await produce(client, testBatch(["a"], timestamp: now))
+        let groups = try await broker.reference.run {
+            $0.shard.table.partition("t", 0)?.shares.groups.count
+        }
+        #expect(groups == 0)
+        gate.succeed(())
+        #expect(try await got(answer) == ["ax1"])
+        try await broker.stop()
+    }
+
     @Test(arguments: [("latest", ["cx1"]), ("by_duration:PT1H", ["bx1", "cx1"])])
     func `a group begins where its settings say`(reset: String, expected: [String]) async throws {
         let (broker, client) = try await start(group: ["share.auto.offset.reset": reset])
