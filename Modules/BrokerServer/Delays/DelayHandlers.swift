@@ -44,8 +44,9 @@ enum DelayHandlers {
         guard request.allows(.read, .topic(body.topicName)) else {
             return request.refuse(.topicAuthorizationFailed, as: ListDelayedMessagesResponse.self)
         }
+        let address = request.connection.peer
         askLeader(broker, request, body.topicName, body.partitionIndex) { leader, answer in
-            list(body, leader, answer)
+            listInTurn(body, leader.partition, for: address, answer)
         }
     }
 
@@ -102,6 +103,33 @@ enum DelayHandlers {
             answer(response)
         } then: { (response: Response) in
             request.answer { response.write(to: &$0, version: request.version) }
+        }
+    }
+
+    /// Lists when it is the address's turn: many lists at once would hold up all reads.
+    private static func listInTurn(
+        _ body: ListDelayedMessagesRequest,
+        _ partition: Partition,
+        for address: String,
+        _ answer: @escaping (ListDelayedMessagesResponse) -> Void
+    ) {
+        let answerEmpty = { (error: KafkaError) in
+            var response = ListDelayedMessagesResponse()
+            response.errorCode = error.rawValue
+            answer(response)
+        }
+        guard let shard = partition.observer else { return answerEmpty(.notLeaderOrFollower) }
+        shard.searches.run(for: address) { done in
+            guard partition.isConfirmedLeader, let leader = partition.delays?.leader else {
+                answerEmpty(partition.isConfirmedLeader ? .none : .notLeaderOrFollower)
+                return done()
+            }
+            list(body, leader) {
+                answer($0)
+                done()
+            }
+        } refused: {
+            answerEmpty(.requestTimedOut)
         }
     }
 

@@ -38,7 +38,7 @@ final class Shard {
         denseExecutor: ThreadExecutor(name: "dense records"),
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
     )
-    /// Searches by time: each reads and decompresses a batch, on the thread that fetches need.
+    /// Searches by time and lists of delayed messages: they work on the thread that fetches need.
     private(set) lazy var searches = WorkTurns(eventLoop: eventLoop, underWayMax: 4)
     /// What answers the requests of consumer groups.
     private(set) lazy var coordinator = ConsumerGroupCoordinator(self)

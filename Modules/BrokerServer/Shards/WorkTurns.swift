@@ -80,6 +80,9 @@ final class WorkTurns {
         self.waitingPerAddressMax = waitingPerAddressMax
     }
 
+    /// How much work waits for its turn.
+    var waitingCount: Int { waiting.count }
+
     /// Does some work when its turn comes, perhaps before this returns.
     ///
     /// - Parameters:
