@@ -13,13 +13,13 @@ let settings: [SwiftSetting] = [
 /// three times as long.
 let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(configuration: .debug))]
 
-/// The modules that are not on the way of a record through a broker, and those in `MARTLET_COLD`.
-let coldModules = Set([
+/// The modules that are not on the way of a record through a broker.
+let coldModules: Set = [
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
     "ControllerAssembly", "BrokerAssembly", "Controller", "InterBrokerProtocol", "ClusterHarness",
     "Captures",
-]).union(Context.environment["MARTLET_COLD"]?.split(separator: ",").map(String.init) ?? [])
+]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
 func module(
