@@ -1,4 +1,5 @@
 public import KafkaClient
+import Model
 
 extension ClusterClient {
     /// Settings that would change the records of a copy, or are about the brokers of one cluster.
@@ -20,6 +21,31 @@ extension ClusterClient {
             let isDefault = value == "CreateTime" || Int64(value) == Int64.max
             return name.hasPrefix("message.timestamp.") && !isDefault ? "\(name)=\(value)" : nil
         }.sorted()
+    }
+
+    /// Creates a topic, with fewer copies only if the cluster refuses as many as it should have.
+    ///
+    /// A cluster does not list the brokers that are away, but may give them copies. So only its
+    /// refusal shows that it is too small.
+    ///
+    /// - Parameter brokers: how many brokers the cluster lists; nil if fewer copies will not do.
+    public func create(
+        _ topic: NewTopic,
+        orFitTo brokers: Int?,
+        tell: (String) -> Void
+    ) async throws(KafkaClientError) -> TopicOutcome? {
+        let outcome = try await create(topics: [topic]).first
+        guard case .refused(.invalidReplicationFactor, _)? = outcome?.error,
+            let brokers, brokers > 0, brokers < topic.replicationFactor
+        else { return outcome }
+        var smaller = topic
+        smaller.replicationFactor = Int16(brokers)
+        let second = try await create(topics: [smaller]).first
+        if second?.error == nil {
+            let wanted = topic.replicationFactor
+            tell("'\(topic.name)' gets only \(brokers) of \(wanted) copies: too few brokers run")
+        }
+        return second
     }
 
     /// The settings for a copy whose number of replicas a person may have chosen.

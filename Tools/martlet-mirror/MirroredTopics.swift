@@ -133,10 +133,12 @@ struct MirroredTopics {
             let new = NewTopic(
                 name: topic.name,
                 partitions: Int32(count),
-                replicationFactor: replicationFactor
-                    ?? Int16(clamping: max(1, min(copies, brokers)))
+                replicationFactor: replicationFactor ?? Int16(clamping: max(1, copies))
             )
-            outcome = try await target.create(topics: [new]).first
+            let fewer = replicationFactor == nil ? brokers : nil
+            outcome = try await target.create(new, orFitTo: fewer) {
+                Terminal.say("martlet mirror: \($0)")
+            }
         }
         switch outcome?.error {
         case nil:

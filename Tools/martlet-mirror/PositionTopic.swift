@@ -32,10 +32,11 @@ struct PositionTopic {
         let topic = NewTopic(
             name: Self.name,
             partitions: 1,
-            replicationFactor: Int16(clamping: max(1, min(3, cluster.brokers.count))),
+            replicationFactor: 3,
             configs: [("cleanup.policy", "compact")]
         )
-        switch try await client.create(topics: [topic]).first?.error {
+        let outcome = try await client.create(topic, orFitTo: cluster.brokers.count) { _ in }
+        switch outcome?.error {
         case nil, .refused(.topicAlreadyExists, _): break
         case let error?: throw error
         }

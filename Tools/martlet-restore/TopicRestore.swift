@@ -49,7 +49,7 @@ final class TopicRestore: Sendable {
     /// Creates the topic and writes everything.
     func perform(replicationFactor: Int16?) async throws {
         let lifted = try liftedSettings()
-        try await create(replicationFactor, lifted)
+        let late = try await create(replicationFactor, lifted)
         do {
             try await writeRecords()
         } catch {
@@ -59,6 +59,7 @@ final class TopicRestore: Sendable {
             throw error
         }
         try await putBack(lifted.map(\.name))
+        if !late.isEmpty { try await adopt(late, isWritten: false) }
         try await adopt(topic.settings, isWritten: true)
         let (count, expired) = state.withLock { ($0.recordCount, $0.expiredCount) }
         print("restored topic '\(name)': \(Words.count(count, "record"))")
@@ -80,19 +81,29 @@ final class TopicRestore: Sendable {
         return max(0, Terminal.wallClockMilliseconds - age)
     }
 
-    private func create(_ replicationFactor: Int16?, _ lifted: [Setting]) async throws {
+    /// Creates the topic, and gives the settings that have to wait for its last record.
+    private func create(
+        _ replicationFactor: Int16?,
+        _ lifted: [Setting]
+    ) async throws -> [String: String] {
         let brokers = try await client.describe(topics: []).brokers.count
-        let copies = max(1, min(topic.replicationFactor, Int16(clamping: brokers)))
         let new = NewTopic(
             name: name,
             partitions: Int32(clamping: topic.partitions.count),
-            replicationFactor: replicationFactor ?? copies,
+            replicationFactor: replicationFactor ?? max(1, topic.replicationFactor),
             configs: lifted
         )
-        if let error = try await client.create(topics: [new]).first?.error { throw error }
+        let fewer = replicationFactor == nil ? brokers : nil
+        let outcome = try await client.create(new, orFitTo: fewer) {
+            Terminal.say("martlet restore: \($0)")
+        }
+        if let error = outcome?.error { throw error }
         let others = ClusterClient.settings(topic.settings, forReplicationFactor: replicationFactor)
             .filter { one in !lifted.contains { $0.name == one.key } }
-        try await adopt(others, isWritten: false)
+        // With it, no record would be taken until the brokers that are away come back.
+        let late = others.filter { $0.key == "min.insync.replicas" && Int($0.value) ?? 0 > brokers }
+        try await adopt(others.filter { late[$0.key] == nil }, isWritten: false)
+        return late
     }
 
     private func adopt(_ settings: [String: String], isWritten: Bool) async throws {
