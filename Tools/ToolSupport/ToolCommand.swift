@@ -155,7 +155,7 @@ extension KafkaClientError {
         case .refused(.invalidConfig, let message?) where message.contains("number of bytes"):
             "Here it may have a unit: 64KiB, 100MiB, 1GiB"
         case .refused(.invalidReplicationFactor, _):
-            "There must be as many live brokers as replicas: see martlet cluster status"
+            "Each replica needs a broker, and most of them must run: see martlet cluster status"
         case .refused(.noReassignmentInProgress, _):
             "`martlet cluster status` shows what is under way."
         case .refused(.invalidReplicaAssignment, _):
@@ -166,6 +166,8 @@ extension KafkaClientError {
             "`martlet cluster status` shows which controllers there are."
         case .refused(.brokerNotAvailable, _):
             "Its journal says whether it runs and what it waits for: journalctl -u controllerd"
+        case .refused(.leaderNotAvailable, _):
+            "`martlet cluster doctor` names the partitions without a leader, and says why."
         case .refused(.notController, _):
             "The controllers have no leader yet; try again in a moment."
         default: nil
