@@ -228,13 +228,15 @@ extension OffsetsPartition {
 
     /// By how much a heartbeat makes a consumer group or a share group grow.
     func growth(of id: String, by beat: MemberHeartbeat) -> Int {
-        guard beat.epoch >= MemberHeartbeat.joining, beat.topics != nil || beat.pattern != nil
-        else { return 0 }
+        guard beat.epoch >= MemberHeartbeat.joining else { return 0 }
         let old = subscription(of: beat.memberID, beat.instanceID, in: id)
         // Of a member that is not known, only a join is taken.
         guard old != nil || beat.epoch == MemberHeartbeat.joining else { return 0 }
-        var new = old ?? MemberSubscription(clientID: beat.clientID)
+        var new = old ?? MemberSubscription(instanceID: beat.instanceID)
+        // Every heartbeat may bring other ones, and a client id can have 32 KB.
+        (new.clientID, new.rackID) = (beat.clientID, beat.rackID ?? new.rackID)
         (new.topics, new.pattern) = (beat.topics ?? new.topics, beat.pattern ?? new.pattern)
+        guard new != old else { return 0 }
         let name = old == nil ? GroupRoom.memberNameBytes(of: id) : 0
         return name + Self.growth(from: old?.byteCount, to: new.byteCount)
     }

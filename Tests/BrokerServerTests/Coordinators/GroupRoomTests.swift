@@ -134,6 +134,17 @@ import Testing
         #expect(errors == [nil, nil, .groupMaxSizeReached, nil])
     }
 
+    @Test(arguments: [ModernGroupKind.consumer, .share])
+    func `a member needs room for a longer client id`(kind: ModernGroupKind) throws {
+        let driver = ModernGroupDriver { $0.partitionBytesMax = 20_000 }
+        let epoch = try driver.answer(ModernGroupDriver.joining("a"), kind).epoch
+        var beat = MemberHeartbeat(memberID: "a", epoch: epoch)
+        beat.clientID = String(repeating: "c", count: 30_000)
+        #expect(driver.error(beat, kind) == .groupMaxSizeReached)
+        beat.clientID = "another"
+        #expect(driver.error(beat, kind) == nil)
+    }
+
     @Test func `new groups do not lock out those that are there`() {
         let driver = start()
         for id in ["large", "small", "g"] { #expect(driver.commit(1, in: id).value == [nil]) }
