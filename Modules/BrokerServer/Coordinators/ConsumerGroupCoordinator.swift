@@ -216,8 +216,9 @@ extension ModernGroupSurroundings {
                 let configs = shard.shared.metadata.configs(ofGroup: $0)
                 return GroupTiming(configs, $1, quickInterval: shard.coordinator.quickInterval)
             },
-            assigning: shard.background,
-            // A thread of its own: a costly pattern must not hold up long requests.
+            // Threads of their own: costly groups and patterns must not hold up long requests.
+            assigning: BackgroundWork(name: "assignments", eventLoop: shard.eventLoop),
+            assigningTurns: WorkTurns(eventLoop: shard.eventLoop, underWayMax: 1),
             matching: BackgroundWork(name: "patterns", eventLoop: shard.eventLoop),
             matchingTurns: WorkTurns(eventLoop: shard.eventLoop, underWayMax: 1)
         )

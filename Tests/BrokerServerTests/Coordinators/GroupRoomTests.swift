@@ -237,6 +237,24 @@ import Testing
         #expect(driver.group?.topicsInUse == ["t"])
     }
 
+    @Test(arguments: [false, true])
+    func `a large assignment waits for its turn, and asks again if that is late`(isLate: Bool) {
+        let driver = ModernGroupDriver(partitions: 600)
+        let loop = EmbeddedEventLoop()
+        let turns = WorkTurns(eventLoop: loop, underWayMax: 1)
+        driver.table.surroundings.assigningTurns = turns
+        var end = {}
+        turns.run(for: "other", { end = $0 }, refused: {})
+        driver.send(ModernGroupDriver.joining("a"))
+        #expect(driver.group?.members["a"]?.target.isEmpty == true)
+        if isLate { loop.advanceTime(by: WorkTurns.waitMax) }
+        let done = end
+        done()
+        #expect(driver.group?.members["a"]?.target.isEmpty == isLate)
+        driver.wait(milliseconds: 1_000)
+        #expect(driver.group?.members["a"]?.target.count == 600)
+    }
+
     @Test func `names that a group's record cannot hold are refused`() {
         var classic = ClassicGroupDriver()
         let request = classic.request(instance: String(repeating: "i", count: 1 << 15))

@@ -13,6 +13,8 @@ struct ModernGroupSurroundings {
     var timing: (String, ModernGroupKind) -> GroupTiming = { _, _ in GroupTiming() }
     /// What computes the targets of large groups; without it all are computed here.
     var assigning: BackgroundWork?
+    /// Lets the addresses of clients take turns at that.
+    var assigningTurns: WorkTurns?
     /// What compares patterns with topics; without it that is done here.
     var matching: BackgroundWork?
     /// Lets the addresses of clients take turns at that.
@@ -249,12 +251,37 @@ extension OffsetsPartition {
             return live.group.postponeAssignment(until: context.now.uptime + Self.pauseWithoutRoom)
         }
         live.group.planning.partitionCount = task.partitionCount
-        let thread = task.size > settings.assignmentSizeMax ? surroundings.assigning : nil
+        let isLarge = task.size > settings.assignmentSizeMax
+        let thread = isLarge ? surroundings.assigning : nil
+        guard isLarge, let turns = surroundings.assigningTurns else {
+            return assign(task, of: live, on: thread, context) {}
+        }
+        let address = task.members.values.first?.subscription.clientHost ?? ""
+        turns.run(for: address) { [weak self] done in
+            guard let self, self.modern[live.group.id] === live else { return done() }
+            let context = self.context(of: live.group.id, live.group.kind)
+            self.assign(task, of: live, on: thread, context, ended: done)
+        } refused: { [weak self] in
+            guard let self else { return }
+            live.group.postponeAssignment(until: self.clock().uptime + .seconds(1))
+            self.modernWakeAt = min(self.modernWakeAt, live.group.wakeAt)
+        }
+    }
+
+    private func assign(
+        _ task: AssignmentTask,
+        of live: LiveModernGroup,
+        on thread: BackgroundWork?,
+        _ context: GroupContext,
+        ended: @escaping () -> Void
+    ) {
         let compute: @Sendable () -> AssignmentTask.Outcome = { task.run() }
         work(for: live, on: thread, context, compute) { [metrics] group, outcome, context in
             let before = group.stamp.epoch
             group.finishAssignment(outcome, context)
             if group.stamp.epoch != before { metrics.rebalances.add() }
+        } ended: {
+            ended()
         }
     }
 
@@ -308,7 +335,7 @@ extension OffsetsPartition {
         _ context: GroupContext,
         _ make: @escaping @Sendable () -> Value,
         then take: @escaping (inout ModernGroup, Value, GroupContext) -> Void,
-        ended: @escaping () -> Void = {}
+        ended: @escaping () -> Void
     ) {
         guard let thread else {
             take(&live.group, make(), context)
