@@ -335,14 +335,13 @@ let tools: [Target] = [
 /// Right messages of every kind, and ways to spoil them.
 let captures = shared("Captures", ["Model", "InterBrokerProtocol"])
 
+/// What tests need that count calls for heap memory.
+let counting: [Target.Dependency] = ["AllocationCounter", "TestBuild"]
+
 let testTargets: [Target] = [
     tests("ToolSupport"),
     tests("Model"),
-    tests(
-        "Raft",
-        ["RaftModel", "AllocationCounter", "raft-benchmark"],
-        exclude: ["PORTED.md", "scripts"]
-    ),
+    tests("Raft", counting + ["RaftModel", "raft-benchmark"], exclude: ["PORTED.md", "scripts"]),
     tests("RecordBatch"),
     tests("Metadata"),
     tests(
@@ -368,24 +367,22 @@ let testTargets: [Target] = [
     tests("Certificates"),
     tests("TLS", ["Certificates", nioEmbedded]),
     tests("Security"),
-    tests("RaftLog", ["AllocationCounter"], exclude: ["golden"]),
+    tests("RaftLog", counting, exclude: ["golden"]),
     tests("Compaction"),
     tests("InterBroker", ["Certificates", "LogCapture"]),
     tests("KafkaClient", ["Certificates"]),
     tests("Activator", ["LogCapture"]),
     tests("Daemon"),
-    tests("RaftHost", ["RecordBatch", "LogCapture", "AllocationCounter", nioEmbedded]),
+    tests("RaftHost", counting + ["RecordBatch", "LogCapture", nioEmbedded]),
     tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS"]),
     tests("Controller", ["LogCapture"]),
-    tests(
-        "BrokerServer",
-        ["LogCapture", "Captures", "AllocationCounter", "Certificates", nioEmbedded]
-    ),
+    tests("BrokerServer", counting + ["LogCapture", "Captures", "Certificates", nioEmbedded]),
     tests("Console", ["Certificates"]),
     tests("DaemonAssembly", ["Certificates", "LogCapture"]),
     tests("ConsolePage"),
     tests("BrokerAssembly"),
     tests("ControllerAssembly"),
+    shared("TestBuild"),
     // Log lines that are kept.
     shared("LogCapture", [logging]),
     captures,

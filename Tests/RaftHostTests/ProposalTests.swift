@@ -3,6 +3,7 @@ import Model
 import Raft
 import RaftHost
 import RaftLog
+import TestBuild
 import Testing
 
 /// Proposals that a state machine makes by ticket.
@@ -86,7 +87,8 @@ import Testing
         cluster.settle()
     }
 
-    @Test func `a steady proposal asks for no heap memory, nor does its answer`() throws {
+    @Test(.enabled(if: TestBuild.isOptimised))
+    func `a steady proposal asks for no heap memory, nor does its answer`() throws {
         let cluster = HostCluster(hosts: 1)
         try cluster.startGroup()
         let leader = try #require(cluster.waitForLeader())

@@ -3,6 +3,7 @@ import Disk
 import Glibc
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -86,7 +87,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true])
+    @Test(.enabled(if: TestBuild.isOptimised), arguments: [false, true])
     func `a record more in a turn asks for no memory`(refers: Bool) throws {
         let few = try count(recordsPerTurn: 2, refers: refers)
         let many = try count(recordsPerTurn: 202, refers: refers)

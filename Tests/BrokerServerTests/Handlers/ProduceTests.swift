@@ -3,6 +3,7 @@ import KafkaProtocol
 import Model
 import NIOCore
 import NIOEmbedded
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -158,7 +159,8 @@ import Testing
 
     private func median(_ counts: [Int]) -> Int { counts.sorted()[counts.count / 2] }
 
-    @Test func `a steady produce asks at most three times for heap memory`() throws {
+    @Test(.enabled(if: TestBuild.isOptimised))
+    func `a steady produce asks at most three times for heap memory`() throws {
         let manual = try ManualBroker()
         manual.createTopic("t")
         let client = try manual.connect()
@@ -182,7 +184,8 @@ import Testing
         #expect(counts.reduce(0, +) <= 3 * counts.count + counts.count / 10)
     }
 
-    @Test func `an answer to a produce asks for none`() throws {
+    @Test(.enabled(if: TestBuild.isOptimised))
+    func `an answer to a produce asks for none`() throws {
         let manual = try ManualBroker()
         let client = try manual.connect()
         // Answered at once: there is no such acks.

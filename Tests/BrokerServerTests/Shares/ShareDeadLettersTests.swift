@@ -2,6 +2,7 @@ import AllocationCounter
 import Model
 import NIOCore
 import RecordBatch
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -70,7 +71,8 @@ import Testing
     }
 
     /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
-    @Test func `the headers of a record that no letter can hold are not read`() {
+    @Test(.enabled(if: TestBuild.isOptimised))
+    func `the headers of a record that no letter can hold are not read`() {
         let header = Record.Header(key: [1], value: [UInt8](repeating: 2, count: 450))
         let many = [Record.Header](repeating: header, count: 20_000)
         var builder = RecordBatchBuilder()

@@ -1,12 +1,14 @@
 import AllocationCounter
 import Model
+import TestBuild
 import Testing
 
 @testable import raft_benchmark
 
 /// What a group costs in which nothing goes wrong: no heap memory, however long it goes on.
 @Suite struct SteadyStateTests {
-    @Test func `a steady leader and its followers ask for no heap memory`() {
+    @Test(.enabled(if: TestBuild.isOptimised))
+    func `a steady leader and its followers ask for no heap memory`() {
         let group = SteadyGroup(payloadBytes: 1_000)
         var counts: [SteadyGroup.Phase: UInt] = [:]
         for phase in SteadyGroup.Phase.allCases { counts[phase] = 0 }
