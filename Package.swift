@@ -18,7 +18,7 @@ let coldModules: Set = [
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
     "ControllerAssembly", "BrokerAssembly", "Controller", "InterBrokerProtocol", "ClusterHarness",
-    "Captures",
+    "Captures", "Cryptography",
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.

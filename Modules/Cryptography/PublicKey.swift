@@ -64,6 +64,10 @@ public enum PublicKey: Equatable, Sendable {
         defer { ERR_clear_error() }
         guard let builder = OSSL_PARAM_BLD_new() else { return nil }
         defer { OSSL_PARAM_BLD_free(builder) }
+        // The builder keeps the pointer to a name. That of a `String` holds for one call only.
+        func name(_ text: StaticString) -> UnsafePointer<CChar> {
+            UnsafeRawPointer(text.utf8Start).assumingMemoryBound(to: CChar.self)
+        }
         switch self {
         case .rsa(let modulus, let exponent):
             let bits = modulus.drop { $0 == 0 }.count * 8
@@ -77,8 +81,8 @@ public enum PublicKey: Equatable, Sendable {
                 BN_free(e)
             }
             guard n != nil, e != nil, BN_is_odd(n) == 1, BN_is_odd(e) == 1, BN_is_one(e) == 0,
-                OSSL_PARAM_BLD_push_BN(builder, "n", n) == 1,
-                OSSL_PARAM_BLD_push_BN(builder, "e", e) == 1
+                OSSL_PARAM_BLD_push_BN(builder, name("n"), n) == 1,
+                OSSL_PARAM_BLD_push_BN(builder, name("e"), e) == 1
             else { return nil }
             return Self.withKey("RSA", of: builder, body)
         case .p256(let x, let y):
@@ -88,10 +92,10 @@ public enum PublicKey: Equatable, Sendable {
             // The builder keeps both pointers until the key is made.
             return "prime256v1".withCString { group in
                 point.withUnsafeBytes { point in
-                    guard OSSL_PARAM_BLD_push_utf8_string(builder, "group", group, 0) == 1,
+                    guard OSSL_PARAM_BLD_push_utf8_string(builder, name("group"), group, 0) == 1,
                         OSSL_PARAM_BLD_push_octet_string(
                             builder,
-                            "pub",
+                            name("pub"),
                             point.baseAddress,
                             point.count
                         ) == 1
