@@ -383,6 +383,9 @@ let testTargets: [Target] = [
     tests("BrokerAssembly"),
     tests("ControllerAssembly"),
     shared("TestBuild"),
+    // All tests are one executable, and this makes them run one at a time.
+    .target(name: "SerialRun", path: "Tests/SerialRun"),
+    tests("SerialRun"),
     // Log lines that are kept.
     shared("LogCapture", [logging]),
     captures,
@@ -469,7 +472,7 @@ func wanted(_ targets: [Target]) -> [Target] {
         target.dependencies += withAllBelow(own).subtracting(own).sorted().map { .target(name: $0) }
     }
     guard let only = Context.environment["MARTLET_ONLY"] else { return targets }
-    let needed = withAllBelow(Set(only.split(separator: ",").map(String.init)))
+    let needed = withAllBelow(Set(only.split(separator: ",").map(String.init) + ["SerialRunTests"]))
     return targets.filter { needed.contains($0.name) }
 }
 
