@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func `a topic is verified when somebody asks, and what is wrong is told`() async throws {
-        let broker = try await TestBroker.start { $0.scrubPeriod = .zero }
+        let broker = try await TestBroker.start()
         try await broker.createTopic("t")
         let client = try await broker.client()
         for sequence in Int32(0)..<5 {

@@ -228,6 +228,8 @@ final class TestBroker: Sendable {
         options.transactionTopicReplicationFactor = 1
         options.transactionTopicPartitions = 2
         options.consumerGroups.initialRebalanceDelay = .zero
+        // A pass begins with the first tick, and could find planted damage before the test looks.
+        options.scrubPeriod = .zero
         change(&options)
         return options
     }
