@@ -72,10 +72,13 @@ extension ClusterClient {
 
     /// Deletes topics; the cluster's own ones only with `force`.
     ///
+    /// - Parameter present: topics that the caller has just seen. If the request has to be sent
+    ///   again and misses one of them, the earlier try counts as having deleted it.
     /// - Throws: when no broker takes the request; what became of each topic is in its outcome.
     public func delete(
         topics: [String],
-        force: Bool = false
+        force: Bool = false,
+        present: Set<String> = []
     ) async throws(KafkaClientError) -> [TopicOutcome] {
         var request = DeleteTopicsRequest()
         request.force = force
@@ -86,15 +89,22 @@ extension ClusterClient {
             topic.name = $0
             return topic
         }
-        let response: DeleteTopicsResponse = try await atController(.deleteTopics, request) {
-            $0.responses.map(\.errorCode)
-        }
+        let tries = Mutex(0)
+        let response: DeleteTopicsResponse = try await atController(
+            .deleteTopics,
+            request,
+            codes: { $0.responses.map(\.errorCode) },
+            onSend: { tries.withLock { $0 += 1 } }
+        )
+        let own = tries.withLock { $0 } > 1 ? present : []
+        let unknown = KafkaError.unknownTopicOrPartition.rawValue
         return response.responses.map {
-            TopicOutcome(
+            let code = $0.errorCode == unknown && own.contains($0.name ?? "") ? 0 : $0.errorCode
+            return TopicOutcome(
                 name: $0.name ?? "",
                 partitions: -1,
                 replicationFactor: -1,
-                error: KafkaClientError(code: $0.errorCode, message: $0.errorMessage)
+                error: KafkaClientError(code: code, message: $0.errorMessage)
             )
         }
     }
@@ -177,10 +187,20 @@ extension ClusterClient {
             topic.assignments = nil
             return topic
         }
-        let response: CreatePartitionsResponse = try await atController(
+        let tries = Mutex(0)
+        var response: CreatePartitionsResponse = try await atController(
             .createPartitions,
-            request
-        ) { $0.results.map(\.errorCode) }
+            request,
+            codes: { $0.results.map(\.errorCode) },
+            onSend: { tries.withLock { $0 += 1 } }
+        )
+        let isRepeated = tries.withLock { $0 } > 1 && !validateOnly
+        for (place, result) in response.results.enumerated()
+        where isRepeated && result.errorCode == KafkaError.invalidPartitions.rawValue {
+            // An earlier try may have added them.
+            let topic = try? await describe(topic: result.name)
+            if topic?.partitions.count == Int(count) { response.results[place].errorCode = 0 }
+        }
         return response.results.map {
             TopicOutcome(
                 name: $0.name,

@@ -179,6 +179,18 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a topic that an earlier try has deleted counts as deleted`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with {
+            $0.mischief = { api, count in api == .deleteTopics && count == 1 ? .doAndDrop : .none }
+        }
+        let twice = try await client.delete(topics: ["orders", "none"], present: ["orders"])
+        #expect(twice.map { $0.error == nil } == [true, false])
+        #expect(try await client.delete(topics: ["orders"], present: ["orders"])[0].error != nil)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `it is noticed when transactions have no coordinator`() async throws {
         let (broker, client) = try await Self.setUp()
         var cluster = try await client.describe(topics: nil)

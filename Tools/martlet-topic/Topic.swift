@@ -325,9 +325,11 @@ struct Delete: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-topic") { client in
-            if !yes { try await ask(client) }
+            let topics = try await client.describe(topics: names).topics.filter { !$0.isUnknown }
+            if !yes { try await ask(about: topics, client) }
+            let present = Set(topics.map(\.name))
             var failures: [(name: String, error: KafkaClientError)] = []
-            for outcome in try await client.delete(topics: names, force: force) {
+            for outcome in try await client.delete(topics: names, force: force, present: present) {
                 switch outcome.error {
                 case nil: print("deleted topic '\(outcome.name)'")
                 case .refused(.unknownTopicOrPartition, _) where ifExists:
@@ -342,8 +344,7 @@ struct Delete: ToolCommand {
     }
 
     /// Shows what would go, and asks; nothing is asked where there is nothing.
-    private func ask(_ client: ClusterClient) async throws {
-        let topics = try await client.describe(topics: names).topics.filter { !$0.isUnknown }
+    private func ask(about topics: [TopicDescription], _ client: ClusterClient) async throws {
         guard !topics.isEmpty else { return }
         let places = topics.map { topic in topic.partitions.map { PartitionName(topic.name, $0.id) }
         }
