@@ -1,6 +1,7 @@
 import Model
 import NIOCore
 import NIOPosix
+import Security
 import Synchronization
 import Systemd
 import Testing
@@ -13,7 +14,7 @@ import Testing
         let answer = WakeSignal()
         let count = Atomic(0)
         let here = try SocketAddress(ipAddress: "127.0.0.1", port: 9192)
-        let lookUps = HostLookUps { address in
+        let lookUps = HostLookUps(patience: .hours(1)) { address in
             count.add(1, ordering: .relaxed)
             guard address.host == "gone" else { return [here] }
             answer.wait()
@@ -28,6 +29,27 @@ import Testing
         answer.signal()
         for one in slow { await #expect(throws: (any Error).self) { try await one.get() } }
         #expect(count.load(ordering: .relaxed) == 3)
+    }
+
+    @Test(arguments: [false, true])
+    func `a host stays known without the name server`(isSilent: Bool) async throws {
+        let answer = WakeSignal()
+        defer { answer.signal() }
+        let count = Atomic(0)
+        let there = try SocketAddress(ipAddress: "192.0.2.1", port: 0)
+        let lookUps = HostLookUps(patience: isSilent ? .zero : .hours(1)) { _ in
+            if count.add(1, ordering: .relaxed).oldValue == 0 { return [there] }
+            if isSilent { answer.wait() }
+            return []
+        }
+        lookUps.prepare(["b1", "192.0.2.2"])
+        while lookUps.known("b1").isEmpty { try await Task.sleep(for: .milliseconds(1)) }
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let found = lookUps.resolver(of: Address(host: "b1", port: 9192), on: loop).found
+        #expect(try await found.get() == [SocketAddress(ipAddress: "192.0.2.1", port: 9192)])
+        let hosts = HostAddresses(lookUp: { _ in nil }, called: lookUps)
+        let source = try #require(IPAddressBits(there))
+        #expect(await hosts.holds(source, ["b1"]))
     }
 
     @Test func `a daemon is reached by the name of its host`() async throws {

@@ -10,8 +10,11 @@ import Systemd
 /// NIO looks up one name after the other. A name server may take ten seconds to say that a host is
 /// gone, and that host is called again and again: no other one could be called any more.
 ///
+/// Each call asks anew, so that a new address counts at once. If that fails or takes long, the
+/// addresses that were found last are used: a cluster must not stop with its name server.
+///
 /// - Thread: any.
-/// - Invariant: one look-up of an address runs at a time, and nothing is kept after it.
+/// - Invariant: one look-up of a host runs at a time.
 final class HostLookUps: Sendable {
     /// Finds the sockets that an address stands for; none if that fails; may block.
     typealias LookUp = @Sendable (Address) -> [SocketAddress]
@@ -19,26 +22,100 @@ final class HostLookUps: Sendable {
     /// Those of this process.
     static let shared = HostLookUps(HostLookUps.askSystem)
 
-    private let lookUp: LookUp
-    private let waiting = Mutex<[Address: [EventLoopPromise<[SocketAddress]>]]>([:])
+    private struct Host {
+        /// What the last look-up has found that has found anything.
+        var known: [SocketAddress] = []
+        /// When the last look-up began.
+        var askedAt = NIODeadline.distantPast
+        /// Who waits for the look-up; nil if none runs.
+        var waiting: [EventLoopPromise<[SocketAddress]>]?
+    }
 
-    init(_ lookUp: @escaping LookUp) { self.lookUp = lookUp }
+    /// How many hosts are kept; 4,096.
+    private static let hostsMax = 4_096
+    /// How many look-ups, and so threads, `prepare` begins at once; 8.
+    private static let preparedMax = 8
+    /// After how long `prepare` looks up a host again; 1 min.
+    private static let ageMax = TimeAmount.minutes(1)
+
+    private let lookUp: LookUp
+    /// How long a look-up may take before the known addresses are used.
+    private let patience: TimeAmount
+    private let hosts = Mutex<[String: Host]>([:])
+
+    init(patience: TimeAmount = .milliseconds(100), _ lookUp: @escaping LookUp) {
+        self.patience = patience
+        self.lookUp = lookUp
+    }
 
     /// Begins to look up an address, or joins those who wait for it.
     func resolver(of address: Address, on loop: any EventLoop) -> HostResolver {
         let promise = loop.makePromise(of: [SocketAddress].self)
-        let isFirst = waiting.withLock { waiting in
-            waiting[address, default: []].append(promise)
-            return waiting[address]?.count == 1
+        let host = ask(for: address.host, waiting: [promise])
+        if !host.known.isEmpty {
+            // A promise keeps its first result.
+            let timer = loop.scheduleTask(deadline: host.askedAt + patience) {
+                [known = host.known] in
+                promise.succeed(known)
+            }
+            promise.futureResult.whenComplete { _ in timer.cancel() }
         }
-        if isFirst { NamedThread.start(name: "host look-up") { self.answer(address) } }
-        return HostResolver(found: promise.futureResult)
+        let found = promise.futureResult.map { sockets in
+            var sockets = sockets
+            for place in sockets.indices { sockets[place].port = address.port }
+            return sockets
+        }
+        return HostResolver(found: found)
     }
 
-    private func answer(_ address: Address) {
-        let found = lookUp(address)
-        for promise in waiting.withLock({ $0.removeValue(forKey: address) }) ?? [] {
-            if found.isEmpty { promise.fail(UnknownHost()) } else { promise.succeed(found) }
+    /// Looks up some of these hosts, those first that nobody has called for the longest time.
+    ///
+    /// Two followers may call each other for the first time when their leader has gone.
+    func prepare(_ names: [String]) {
+        let names = Set(names).filter { (try? SocketAddress(ipAddress: $0, port: 0)) == nil }
+        let times = hosts.withLock { hosts in
+            names.map {
+                (due: hosts[$0].map { $0.askedAt + Self.ageMax } ?? .distantPast, name: $0)
+            }
+        }
+        for (due, name) in times.sorted(by: <).prefix(Self.preparedMax) where due <= .now() {
+            _ = ask(for: name, waiting: [])
+        }
+    }
+
+    /// The addresses that were last found for a host.
+    func known(_ name: String) -> [SocketAddress] { hosts.withLock { $0[name]?.known ?? [] } }
+
+    private func ask(for name: String, waiting: [EventLoopPromise<[SocketAddress]>]) -> Host {
+        let (host, isFirst) = hosts.withLock { hosts in
+            var host = hosts[name] ?? Host()
+            let isFirst = host.waiting == nil
+            if isFirst { host.askedAt = .now() }
+            host.waiting = (host.waiting ?? []) + waiting
+            hosts[name] = host
+            return (host, isFirst)
+        }
+        if isFirst { NamedThread.start(name: "host look-up") { self.answer(name) } }
+        return host
+    }
+
+    private func answer(_ name: String) {
+        let found = lookUp(Address(host: name, port: 0))
+        let (known, waiting) = hosts.withLock { hosts in
+            var host = hosts[name] ?? Host()
+            // Some systems say "no such name" when no name server answers, so that is not believed.
+            if !found.isEmpty { host.known = found }
+            let waiting = host.waiting.take() ?? []
+            hosts[name] = host
+            if hosts.count > Self.hostsMax {
+                let idle = hosts.filter { $0.value.waiting == nil }
+                let oldest = idle.min { $0.value.askedAt < $1.value.askedAt }
+                if let oldest { hosts[oldest.key] = nil }
+            }
+            return (host.known, waiting)
+        }
+        for promise in waiting {
+            if known.isEmpty { promise.fail(UnknownHost()) } else { promise.succeed(known) }
         }
     }
 

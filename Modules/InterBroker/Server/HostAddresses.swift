@@ -41,12 +41,14 @@ actor HostAddresses {
     }()
 
     private let lookUp: LookUp
+    private let called: HostLookUps
     private nonisolated let networks = Mutex(PeerNetworks.none)
     private var entries: [String: Entry] = [:]
     private var lookUps: [String: Task<Void, Never>] = [:]
     private var strangers: [String: Task<Set<IPAddressBits>, Never>] = [:]
 
-    init(lookUp: @escaping LookUp = HostAddresses.system) {
+    init(lookUp: @escaping LookUp = HostAddresses.system, called: HostLookUps = .shared) {
+        self.called = called
         self.lookUp = lookUp
     }
 
@@ -136,6 +138,14 @@ actor HostAddresses {
         of host: String,
         _ now: NIODeadline
     ) async -> Bool {
+        if entries[host]?.addresses.isEmpty ?? true {
+            // A member may call for the first time while the name server is away.
+            let known = Set(called.known(host).compactMap { IPAddressBits($0) })
+            if known.contains(address) {
+                entries[host] = Entry(addresses: known, time: now)
+                dropOldest()
+            }
+        }
         let age = entries[host].map { now - $0.time }
         if entries[host]?.addresses.contains(address) == true {
             if let age, age > Self.ageMax { _ = refresh(host, now) }

@@ -17,6 +17,7 @@ public final class InterBrokerListener: Sendable {
     private let group: any EventLoopGroup
     private let shared: ListenerShared
     private let server = Mutex<ConnectionAcceptor?>(nil)
+    private let preparing = Mutex<Task<Void, Never>?>(nil)
 
     /// Makes a listener; `start` opens it.
     ///
@@ -79,6 +80,8 @@ public final class InterBrokerListener: Sendable {
             close(descriptor)
             throw .cannotListen(address: address.description, reason: reason(of: error))
         }
+        let task = Task { [checks = shared.checks] in await checks.prepareHosts() }
+        preparing.withLock { $0 = task }
         return started(at: bound)
     }
 
@@ -104,6 +107,7 @@ public final class InterBrokerListener: Sendable {
 
     /// Closes the listener and all connections, including Raft streams.
     public func shutdown() async {
+        preparing.withLock { $0.take() }?.cancel()
         await server.withLock { $0.take() }?.stop()
         // All at once: with TLS each waits for the other side's last word.
         let closed = shared.stop().map { $0.close() }

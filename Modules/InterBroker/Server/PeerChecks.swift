@@ -93,7 +93,8 @@ public struct PeerChecks: Sendable {
     public var orders: OrderGate?
     /// The peer addresses of all daemons of the cluster, `host:port`; none by default.
     ///
-    /// They are asked for while strangers are turned away, so that no daemon is among those.
+    /// They are asked for while strangers are turned away, so that no daemon is among those, and
+    /// every few seconds, so that their hosts are known before they are needed.
     public var members: @Sendable () async -> [String] = { [] }
 
     private let hosts = HostAddresses()
@@ -128,6 +129,13 @@ public struct PeerChecks: Sendable {
     /// The IP addresses of the cluster's daemons.
     func memberAddresses() async -> Set<IPAddressBits> {
         await hosts.addresses(of: await members().compactMap { Address($0)?.host })
+    }
+
+    /// Keeps the addresses of the members' hosts known, until the task is cancelled.
+    func prepareHosts() async {
+        while (try? await Task.sleep(for: .seconds(5))) != nil {
+            HostLookUps.shared.prepare(await members().compactMap { Address($0)?.host })
+        }
     }
 
     /// Makes all checks in order; throws the first refusal.
