@@ -104,6 +104,9 @@ final class ClientCore {
         return connection
     }
 
+    /// Whether any connection is open.
+    var isConnected: Bool { links.keys.contains { openConnection(to: $0) != nil } }
+
     /// Gives a connection to any broker: an open one, or the first that can be opened.
     func anyConnection(_ completion: @escaping Completion<BrokerConnection>) {
         for case .open(let connection) in links.values where !connection.isClosed {

@@ -39,6 +39,15 @@ public final class ClusterClient: Sendable {
         get async { await onLoop { core, done in done(core.silence) } }
     }
 
+    /// Whether an error says that a broker cannot be reached, while another one is connected.
+    public func isAboutOneBroker(_ error: KafkaClientError) async -> Bool {
+        guard case .unreachable(let addresses, _) = error else { return false }
+        return await onLoop { core, done in
+            let isMember = core.brokers.values.contains { [$0.description] == addresses }
+            done(isMember && core.isConnected)
+        }
+    }
+
     /// Runs `body` on the event loop and waits until it calls `done`.
     func onLoop<T: Sendable>(
         _ body: @escaping @Sendable (ClientCore, @escaping @Sendable (T) -> Void) -> Void

@@ -191,6 +191,18 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a broker that is away is told from a wrong address`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with { $0.clusterBrokers = [0: Address(host: "off", port: 1)] }
+        _ = try await client.describe(topics: [])
+        let away = KafkaClientError.unreachable(addresses: ["off:1"], reason: "")
+        #expect(await client.isAboutOneBroker(away))
+        #expect(await !client.isAboutOneBroker(.unreachable(addresses: ["other:1"], reason: "")))
+        await client.close()
+        #expect(await !client.isAboutOneBroker(away))
+        await broker.stop()
+    }
+
     @Test func `it is noticed when transactions have no coordinator`() async throws {
         let (broker, client) = try await Self.setUp()
         var cluster = try await client.describe(topics: nil)

@@ -148,9 +148,16 @@ public struct ClusterOptions: ParsableArguments {
         adjust(&options)
         let client = ClusterClient(bootstrap: try addresses(), options: options)
         let watch = Task { await contact.watch(client) }
-        let result: Result<T, any Error>
+        var result: Result<T, any Error>
         do { result = .success(try await body(client)) } catch { result = .failure(error) }
         watch.cancel()
+        if case .failure(let error as KafkaClientError) = result,
+            await client.isAboutOneBroker(error)
+        {
+            // The usual advice, another --bootstrap, would lead to the same broker.
+            let advice = "The cluster names that broker: `martlet cluster status` shows if it runs."
+            result = .failure(ToolFailure(.unreachable, error.description, advice: advice))
+        }
         await client.close()
         if case .failure = result, let failure = contact.failure { throw failure }
         return try result.get()
