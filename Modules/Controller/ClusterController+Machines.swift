@@ -11,6 +11,7 @@ import Model
 struct MachineWatch {
     fileprivate var brokerClocks: [BrokerID: Int64] = [:]
     fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
+    fileprivate var hasHangingWrites: [Int32: Bool] = [:]
     fileprivate var certificateFaults: [ControllerID: [CertificateFault]] = [:]
     /// Where the controllers' log ended at the last look, and at the one before.
     fileprivate var logEnds: (last: LogIndex, before: LogIndex) = (0, 0)
@@ -87,6 +88,7 @@ extension ClusterController {
                 }
             }
             leaderState?.machines.certificateFaults[other.id] = faults
+            leaderState?.machines.hasHangingWrites[other.id.rawValue] = found?.hasHangingWrites
             let machine = found.map {
                 (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
             }
@@ -130,6 +132,7 @@ extension ClusterController {
         guard var watch = leaderState?.machines else { return [] }
         let own = kept(clock.unixMilliseconds)
         watch.controllers[configuration.id.rawValue] = (store.disk, own)
+        watch.hasHangingWrites[configuration.id.rawValue] = store.hasHangingWrites
         let metadata = store.metadata
         var clocks: [Int64] = watch.controllers.values.map { $0.clock }
         clocks += metadata.onlineBrokers.compactMap { watch.brokerClocks[$0.id] }
@@ -137,6 +140,7 @@ extension ClusterController {
         var troubles: [TroubleReport?] = []
         for (id, machine) in watch.controllers.sorted(by: { $0.key < $1.key })
         where metadata.controllerReplicas.contains(where: { $0.id.rawValue == id }) {
+            if watch.hasHangingWrites[id] == true { troubles.append(Self.hangingWrites(of: id)) }
             troubles.append(Self.trouble(of: machine.disk, ofController: id))
             troubles.append(Self.trouble(ofClock: machine.clock - usual, of: "controller \(id)"))
         }
@@ -161,6 +165,14 @@ extension ClusterController {
             what: "the disk of controller \(id) is \(disk == .full ? "full" : "nearly full")",
             advice: "Free room on the disk of its data directory, or enlarge it. When most "
                 + "controllers have none left, topics and brokers cannot change."
+        )
+    }
+
+    private static func hangingWrites(of id: Int32) -> TroubleReport {
+        TroubleReport(
+            what: "writes to the disk of controller \(id) do not return in time",
+            advice: "Look at the disk: dmesg; iostat -x 1; smartctl -a. When most controllers "
+                + "cannot write, topics and brokers cannot change."
         )
     }
 

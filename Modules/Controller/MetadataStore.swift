@@ -52,6 +52,7 @@ public final class MetadataStore: Sendable {
         var node: NodeID?
         var members = ConfState()
         var disk = ClusterHealth.Disk.roomy
+        var hasHangingWrites = false
         var configured: [InterBrokerTarget] = []
         /// The oldest version first.
         var pages: [(version: MetadataVersion, texts: [String])] = []
@@ -108,6 +109,12 @@ public final class MetadataStore: Sendable {
 
     /// Sets the room on the disk.
     public func setDisk(_ disk: ClusterHealth.Disk) { state.withLock { $0.disk = disk } }
+
+    /// Whether a write to that disk does not return, as of the last look.
+    public var hasHangingWrites: Bool {
+        get { state.withLock { $0.hasHangingWrites } }
+        set { state.withLock { $0.hasHangingWrites = newValue } }
+    }
 
     /// The members of the metadata group, as far as this controller has applied changes.
     public var members: ConfState { state.withLock { $0.members } }

@@ -171,6 +171,7 @@ public final class ControllerDaemon: Sendable {
         manager.onTick { [self, unowned manager] count in
             guard count % 10 == 0 else { return }
             if let reason = damage(manager) { common.control.fail(.storage, reason: reason) }
+            status.look(atWrite: manager.directory.runningWrite)
             status.update(manager.diskState)
             probeController()
         }

@@ -3,6 +3,7 @@ import Controller
 import Metadata
 import Model
 import RaftHost
+import RaftLog
 import Synchronization
 
 /// The state of this controller, as systemd, `/health` and the metrics show it.
@@ -16,6 +17,7 @@ final class ControllerStatus: Sendable {
         var isServing = false
         var isWaiting = false
         var isRemoved = false
+        var writer = StuckWatch()
         /// What one version of the metadata says of the cluster.
         var version: MetadataVersion = 0
         var health = ClusterHealth()
@@ -56,6 +58,14 @@ final class ControllerStatus: Sendable {
         metrics.show(health)
     }
 
+    /// Takes note of the job that the log's writer runs; once a second.
+    func look(atWrite job: UInt64?) {
+        store.hasHangingWrites = state.withLock { state in
+            state.writer.look(at: [job])
+            return state.writer.isStuck
+        }
+    }
+
     /// The state of the cluster, as far as this controller knows it.
     private var health: ClusterHealth {
         let metadata = store.metadata
@@ -69,6 +79,8 @@ final class ControllerStatus: Sendable {
             return state.health
         }
         health.disk = store.disk
+        health.hasHangingDisk = store.hasHangingWrites
+        if health.hasHangingDisk { health.troubles = ["writes to its disk do not return in time"] }
         health.keepsRecords = false
         health.controllers = store.leadership.leader == nil ? .leaderless : .led
         return health

@@ -5,6 +5,14 @@ import Synchronization
 public protocol DiskExecutor: Sendable {
     /// Queues a job; returns at once.
     func run(_ job: @escaping @Sendable () -> Void)
+
+    /// The number of the job that runs now; nil if none does, or if jobs are not counted.
+    var runningJob: UInt64? { get }
+}
+
+extension DiskExecutor {
+    /// Only an executor with a thread of its own counts its jobs.
+    public var runningJob: UInt64? { nil }
 }
 
 /// One thread of its own with a mailbox.
@@ -32,6 +40,12 @@ public final class ThreadExecutor: DiskExecutor {
 
     /// Queues a job; after ``stop()`` it is dropped.
     public func run(_ job: @escaping @Sendable () -> Void) { mailbox.put(job) }
+
+    /// The number of the job that runs now; nil if none does.
+    public var runningJob: UInt64? {
+        let number = mailbox.steps.load(ordering: .relaxed)
+        return number.isMultiple(of: 2) ? nil : number
+    }
 
     /// Runs what is queued, then ends the thread and waits for its end.
     ///
@@ -63,7 +77,11 @@ private func threadMain(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRa
     nameThisThread(start.name)
     var jobs: [@Sendable () -> Void] = []
     while start.mailbox.take(&jobs) {
-        for job in jobs { job() }
+        for job in jobs {
+            start.mailbox.steps.wrappingAdd(1, ordering: .relaxed)
+            job()
+            start.mailbox.steps.wrappingAdd(1, ordering: .relaxed)
+        }
     }
     return nil
 }
@@ -87,6 +105,8 @@ private final class Mailbox: @unchecked Sendable {
     private let signal = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var jobs: [@Sendable () -> Void] = []
     private var isClosed = false
+    /// Counts the beginnings and ends of jobs, so it is odd while one runs.
+    let steps = Atomic<UInt64>(0)
 
     init() {
         pthread_mutex_init(mutex, nil)

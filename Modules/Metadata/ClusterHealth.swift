@@ -75,8 +75,8 @@ public struct ClusterHealth: Equatable, Sendable {
     public var missingDirectories: [String] = []
     /// What else is wrong, such as a limit that is reached; each is a part of a sentence.
     public var troubles: [String] = []
-    /// Whether writes to a disk do not return; one of ``troubles`` says to which.
-    public var hasHangingWrites = false
+    /// Whether a disk does not answer; one of ``troubles`` says which.
+    public var hasHangingDisk = false
     /// Whether the disk holds records; a controller's disk holds only the metadata.
     public var keepsRecords = true
     /// How many partitions were examined.
@@ -129,14 +129,14 @@ extension ClusterHealth {
     public var isServing: Bool {
         if case .refusing = controllers { return false }
         return isMember && withoutLeader == 0 && withoutRoom == 0 && disk != .full
-            && !hasHangingWrites
+            && !hasHangingDisk
     }
 
     /// Whether topics can be created and other metadata can be changed.
     ///
     /// A controller with a full disk can write only a little more.
     public var isGoverned: Bool {
-        isMember && controllers == .led && (keepsRecords || disk != .full)
+        isMember && controllers == .led && (keepsRecords || (disk != .full && !hasHangingDisk))
     }
 
     /// Whether no problem is known.

@@ -25,6 +25,19 @@ import Testing
         #expect(status.line == "leader in epoch 3: 0 brokers online, 0 topics")
     }
 
+    @Test func `a controller is not healthy while one write hangs`() {
+        let status = ControllerStatus(1, store)
+        lead(2, isConfirmed: false)
+        status.isServing = true
+        func isHealthy(after looks: Int, at job: UInt64?) -> Bool {
+            for _ in 0..<looks { status.look(atWrite: job) }
+            return status.healthReport.isHealthy
+        }
+        #expect(isHealthy(after: 10, at: 1) && isHealthy(after: 10, at: 2), "it is only slow")
+        #expect(!isHealthy(after: 1, at: 2) && status.line.hasSuffix("do not return in time"))
+        #expect(isHealthy(after: 1, at: nil) && isHealthy(after: 20, at: nil))
+    }
+
     @Test func `a controller is healthy when it has started, is a member and knows a leader`() {
         let status = ControllerStatus(1, store)
         lead(2, isConfirmed: false)

@@ -305,6 +305,9 @@ import Testing
         #expect(found[0] == "the disk of controller 1 is nearly full")
         #expect(found[1] == "the disk of controller 2 is full")
         #expect(found[2].hasPrefix("the clock of controller 2") && found[2].contains("behind"))
+        let stuck = ControllerCondition(diskState: 2, unixMilliseconds: 0, hasHangingWrites: true)
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: stuck))
+        try await world.settle { try await troubles().contains { $0.hasPrefix("writes to") } }
         world.brokers.answer(at: "c2:9190", nil)
         try await world.settle { try await troubles().count == 1 }
     }

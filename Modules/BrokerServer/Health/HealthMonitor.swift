@@ -103,7 +103,7 @@ final class HealthMonitor {
         health.missingDirectories = shard.options.missingDirectories
         takeTroubles()
         health.troubles = troubles.map(\.what)
-        health.hasHangingWrites = troubles.contains { $0.kind == .hangingWrites }
+        health.hasHangingDisk = troubles.contains { $0.kind == .hangingWrites }
         for partition in shard.table.all {
             if let replica = partition.replica { health.add(judge(partition, replica)) }
         }

@@ -21,7 +21,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
         let cluster = store.clusterID
         let condition = ControllerCondition(
             diskState: store.disk.rawValue,
-            unixMilliseconds: clock.unixMilliseconds
+            unixMilliseconds: clock.unixMilliseconds,
+            hasHangingWrites: store.hasHangingWrites ? true : nil
         )
         return ControllerDiscoverResponse(
             controllerID: id,

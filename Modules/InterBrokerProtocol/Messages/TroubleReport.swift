@@ -18,15 +18,19 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
     public var diskState: Int8
     /// Its clock, in Unix milliseconds.
     public var unixMilliseconds: Int64
+    /// True if a write to its disk does not return; otherwise nil, as from older releases.
+    public var hasHangingWrites: Bool?
 
     /// Makes a value from its fields.
-    public init(diskState: Int8, unixMilliseconds: Int64) {
+    public init(diskState: Int8, unixMilliseconds: Int64, hasHangingWrites: Bool? = nil) {
         self.diskState = diskState
         self.unixMilliseconds = unixMilliseconds
+        self.hasHangingWrites = hasHangingWrites
     }
 
     private enum CodingKeys: String, CodingKey {
         case diskState = "disk_state"
         case unixMilliseconds = "unix_ms"
+        case hasHangingWrites = "hanging_writes"
     }
 }
