@@ -8,11 +8,17 @@ public protocol DiskExecutor: Sendable {
 
     /// The number of the job that runs now; nil if none does, or if jobs are not counted.
     var runningJob: UInt64? { get }
+
+    /// Gives the running job a new number, so that a long one that gets on does not look stuck.
+    func noteProgress()
 }
 
 extension DiskExecutor {
     /// Only an executor with a thread of its own counts its jobs.
     public var runningJob: UInt64? { nil }
+
+    /// Does nothing where jobs are not counted.
+    public func noteProgress() {}
 }
 
 /// One thread of its own with a mailbox.
@@ -46,6 +52,9 @@ public final class ThreadExecutor: DiskExecutor {
         let number = mailbox.steps.load(ordering: .relaxed)
         return number.isMultiple(of: 2) ? nil : number
     }
+
+    /// Gives the running job a new number.
+    public func noteProgress() { mailbox.steps.wrappingAdd(2, ordering: .relaxed) }
 
     /// Runs what is queued, then ends the thread and waits for its end.
     ///

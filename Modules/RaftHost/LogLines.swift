@@ -74,7 +74,7 @@ enum LogLines {
         logger.warning(
             """
             Handing Raft group \(replica.id) over to \(name(successor, of: replica)): reads of \
-            its log here have been failing for seconds
+            its log here have been failing or hanging for seconds
             """,
             metadata: metadata(replica)
         )

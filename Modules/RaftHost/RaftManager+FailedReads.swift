@@ -1,4 +1,4 @@
-import Model
+public import Model
 import NIOCore
 import Raft
 import RaftLog
@@ -121,6 +121,23 @@ extension RaftManager {
         replica.failedRead?.nextTry = ticks + FailedRead.pauseTicks
         if replica.failsToRead { tellOfFailedRead(replica) }
         if !read.isReading { replica.readAgain(read.place) }
+    }
+
+    /// Keeps all leaderships away from a directory; to be called regularly while its reads hang.
+    ///
+    /// Followers tell of it, too: so if the disks of all replicas hang, nothing moves in a circle.
+    public func leaveHangingReads(in directory: DirectoryID) {
+        eventLoop.preconditionInEventLoop()
+        guard let storage = storage(directory), ticks >= storage.nextHandover else { return }
+        storage.nextHandover = ticks + FailedRead.pauseTicks
+        for replica in table.replicas where replica.storage === storage && !replica.isSuspect {
+            tellOfFailedRead(replica)
+            guard replica.leadership.isLeader, let successor = ableSuccessor(of: replica) else {
+                continue
+            }
+            LogLines.leavesUnreadableLog(replica, for: successor, logger)
+            transferLeadership(of: replica.id, to: successor)
+        }
     }
 
     /// Lets all other members know that this one should not lead.

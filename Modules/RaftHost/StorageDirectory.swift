@@ -26,6 +26,8 @@ final class StorageDirectory {
     var disk = DiskView()
     /// Clients' batches that wait for room in the write-ahead log.
     var line = RecordLine()
+    /// While its reads hang, no handover begins before this tick.
+    var nextHandover: UInt64 = 0
     let metrics: DiskMetrics
 
     init(_ log: LogDirectory, number: Int, metrics: DiskMetrics) {

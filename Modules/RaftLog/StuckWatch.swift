@@ -28,4 +28,7 @@ public struct StuckWatch: Sendable {
 extension LogDirectory {
     /// The job of the thread that writes the write-ahead log.
     public var runningWrite: UInt64? { writer.executor.runningJob }
+
+    /// The job of each thread that reads for clients and other replicas.
+    public var runningReads: [UInt64?] { writer.readers.map { $0.runningJob } }
 }

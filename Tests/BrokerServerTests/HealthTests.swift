@@ -315,6 +315,20 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a broker serves with a queue of reads, but not while one hangs`() async throws {
+        let broker = try await TestBroker.start()
+        let serves = try await broker.reference.run { broker in
+            [true, false, true].map { (moves: Bool) -> Bool in
+                for job in UInt64(1)...11 {
+                    broker.shard.leaveStuckReaders { _ in [job, moves ? job : 99] }
+                }
+                return broker.lookAtPartitions().isServing
+            }
+        }
+        #expect(serves == [true, false, true])
+        try await broker.stop()
+    }
+
     @Test func `a broker does not serve while its writes hang`() async throws {
         let broker = try await TestBroker.start()
         let (during, after) = try await broker.reference.run { broker in

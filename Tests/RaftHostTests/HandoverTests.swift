@@ -1,6 +1,7 @@
 import LogCapture
 import Model
 import Raft
+import RaftLog
 import Testing
 
 @testable import RaftHost
@@ -147,6 +148,24 @@ import Testing
         #expect(successor.machines[1001]?.texts == ["a", "b"])
         leader.isDiskStuck = false
         #expect(cluster.run { leader.machines[1001]?.texts == ["a", "b"] })
+    }
+
+    @Test func `a leader whose reads hang hands over, but not to another such replica`() throws {
+        let (cluster, leader, others) = try started()
+        func hang(_ hosts: [HostCluster.Host]) {
+            _ = cluster.run(ticks: 70) {
+                for manager in hosts.compactMap(\.manager) {
+                    manager.leaveHangingReads(in: manager.directory.directoryID)
+                }
+                return false
+            }
+        }
+        let term = try #require(cluster.replica(leader)?.term)
+        hang([others[0]])
+        hang([others[0], leader])
+        hang(others + [leader])
+        #expect(cluster.leaders().first === others[1])
+        #expect(cluster.replica(others[1])?.term == term + 1)
     }
 
     @Test func `a leader stays if its disk is only a little slower, or no slower than others`()

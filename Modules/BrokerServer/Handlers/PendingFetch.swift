@@ -30,6 +30,8 @@ final class PendingFetch: WaitingFetch {
     private var parked: ParkedFetch?
     /// Whether it answers because another shard has enough, and not because its time is over.
     private var isHurried = false
+    /// Whether it has answered without waiting for its read from disk.
+    private var hasLeftRead = false
     /// What all items hold.
     private var bytes = 0
     /// The part of these bytes that was read from disk.
@@ -274,6 +276,11 @@ extension PendingFetch {
         let room = min(items[place].bytesMax, bytesMax - taken)
         guard room > 0 || taken == 0 else { return answer() }
         reserve(room)
+        if partition.leadership.isLeader {
+            partition.readingFetches[ObjectIdentifier(self)] = { [weak self] in
+                self?.leaveRead(place, room: room)
+            }
+        }
         partition.readCold(
             from: items[place].offset,
             bytesMax: max(1, room),
@@ -281,8 +288,18 @@ extension PendingFetch {
         ) {
             $0
         } completion: { result in
+            guard !self.hasLeftRead else { return }
+            partition.readingFetches[ObjectIdentifier(self)] = nil
             self.coldReadReturned(place, result, room: room, bytesMax: bytesMax)
         }
+    }
+
+    /// Sends the client to the new leader; it would else wait here until its request times out.
+    private func leaveRead(_ place: Int, room: Int) {
+        hasLeftRead = true
+        items[place].error = .notLeaderOrFollower
+        reserve(-room)
+        answer()
     }
 
     private func coldReadReturned(

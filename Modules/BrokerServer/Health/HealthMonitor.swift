@@ -103,7 +103,9 @@ final class HealthMonitor {
         health.missingDirectories = shard.options.missingDirectories
         takeTroubles()
         health.troubles = troubles.map(\.what)
-        health.hasHangingDisk = troubles.contains { $0.kind == .hangingWrites }
+        health.hasHangingDisk =
+            troubles.contains { $0.kind == .hangingWrites }
+            || shard.stuckReaders.values.contains(where: \.isStuck)
         for partition in shard.table.all {
             if let replica = partition.replica { health.add(judge(partition, replica)) }
         }

@@ -121,7 +121,7 @@ enum Trouble: Equatable, Sendable {
                 + "brokers know: martlet cluster recover-controllers"
         case .hangingReads:
             "Consumers of older records wait. Look at the disk: dmesg; iostat -x 1; smartctl -a. "
-                + "If it lasts, stop this broker, so that other copies take over."
+                + "If it lasts and this broker still leads, stop it, so that others take over."
         case .hangingWrites:
             "Producers wait, unless most copies lie on sound disks. Look at the disk: dmesg; "
                 + "iostat -x 1; smartctl -a. If several brokers say so, look at what they share."
@@ -165,6 +165,22 @@ extension Shard {
             let path = directory.path
             if readerWatches[path, default: HangWatch()].look(current: directory.readsUnderWay) {
                 shared.limits.troubles.note(.hangingReads(directory: path))
+            }
+        }
+    }
+
+    /// Sends leaderships and consumers away from directories in which one read does not end; once
+    /// a second.
+    ///
+    /// A long queue of reads is no reason for that: it would only move to the next leader.
+    func leaveStuckReaders(jobs: (LogDirectory) -> [UInt64?] = { $0.runningReads }) {
+        for directory in manager.directories {
+            stuckReaders[directory.path, default: StuckWatch()].look(at: jobs(directory))
+            guard stuckReaders[directory.path]?.isStuck == true else { continue }
+            shared.limits.troubles.note(.hangingReads(directory: directory.path))
+            manager.leaveHangingReads(in: directory.directoryID)
+            for partition in table.all where !partition.leadership.isLeader {
+                while let (_, refuse) = partition.readingFetches.popFirst() { refuse() }
             }
         }
     }

@@ -79,6 +79,8 @@ final class Shard {
     /// By the paths of the data directories; only the first shard has any.
     var readerWatches: [String: HangWatch] = [:]
     var writerWatches: [String: HangWatch] = [:]
+    /// By the same paths; each shard has its own, since it acts for its own partitions.
+    var stuckReaders: [String: StuckWatch] = [:]
     var transactionWatch = TransactionWatch()
     var topicActivity = TopicActivity()
     /// For which metadata and partitions `noteAssignments` has looked last.
@@ -139,6 +141,7 @@ final class Shard {
         upkeep.tendLogs()
         upkeep.cleanLogs()
         lookAtReaders()
+        leaveStuckReaders()
         lookAtWriters()
         // Without controllers no leader moves: the list of replicas may have changed.
         if isLed { returnLeaders(ticks) }
