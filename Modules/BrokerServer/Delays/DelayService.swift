@@ -1,3 +1,4 @@
+import DequeModule
 import FoundationEssentials
 import InterBroker
 import KafkaProtocol
@@ -59,6 +60,8 @@ final class DelayService {
     private let bytesUnderWay = Atomic(0)
     /// How many questions each check-back has not answered.
     private var asked: [String: Int] = [:]
+    /// The partitions that wait for room at each check-back, in the order of their turns.
+    private var turns: [String: Deque<() -> Void>] = [:]
     private var gauges: [GaugePart]
     private var lines = LineBudget<Line>()
     /// No line about waiting messages is written before this time.
@@ -111,24 +114,31 @@ final class DelayService {
 
 extension DelayService {
     /// Whether a check-back has room for another question; one that hangs holds up no other.
-    func mayAsk(_ check: String?) -> Bool { check.flatMap { asked[$0] } ?? 0 < Self.askedMax }
+    func mayAsk(_ check: String) -> Bool { asked[check, default: 0] < Self.askedMax }
 
-    /// Asks a check-back; the completion also hears whether it is called before this returns.
+    /// Calls back when a check-back has room again, after all who have waited longer.
+    func waitForRoom(at check: String, _ turn: @escaping () -> Void) {
+        turns[check, default: []].append(turn)
+    }
+
+    /// Asks a check-back; the completion may be called before this returns.
     func ask(
         _ name: String,
         _ question: HalfQuestion,
-        completion: @escaping (HalfAnswer, _ isAtOnce: Bool) -> Void
+        completion: @escaping (HalfAnswer) -> Void
     ) {
         guard let check = settings.checks[name] else {
             let answer = HalfAnswer.unknown("the broker's settings had no check-back \(name)")
             note(answer, of: name, question)
-            return completion(answer, true)
+            return completion(answer)
         }
         asked[name, default: 0] += 1
         let take = { [self] (answer: HalfAnswer) in
             asked[name, default: 1] -= 1
             note(answer, of: name, question)
-            completion(answer, false)
+            completion(answer)
+            // If the same partition went on, one with many questions would keep all others out.
+            while mayAsk(name), let turn = turns[name]?.popFirst() { turn() }
         }
         let bound = NIOLoopBound(take, eventLoop: eventLoop)
         check(question) { [eventLoop] answer in eventLoop.execute { bound.value(answer) } }

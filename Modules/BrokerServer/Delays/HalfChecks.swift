@@ -47,6 +47,7 @@ final class HalfChecks {
     private unowned let leader: DelayLeader
     /// Those that were never asked about, and the others; each in the order of `since`.
     private var queues: [Deque<Waiting>] = [[], []]
+    private var isWaitingForRoom = false
 
     /// The most that are looked at in one turn of the loop.
     private static let turnMax = 500
@@ -94,7 +95,7 @@ final class HalfChecks {
             let times = queues.map { $0.first?.since ?? .max }
             let place = times[0] <= times[1] ? 0 : 1
             guard times[place] <= end, var one = queues[place].first else { return }
-            guard !isUndecided(one) || service.mayAsk(check) else { return }
+            if let check, isUndecided(one), !service.mayAsk(check) { return waitForRoom(at: check) }
             queues[place].removeFirst()
             guard isUndecided(one) else { continue }
             one.attempts += 1
@@ -110,9 +111,15 @@ final class HalfChecks {
             name: one.name,
             attempt: one.attempts
         )
-        service.ask(check, question) { [weak self] answer, isAtOnce in
-            self?.take(answer, of: one)
-            if !isAtOnce { self?.tick() }
+        service.ask(check, question) { [weak self] answer in self?.take(answer, of: one) }
+    }
+
+    private func waitForRoom(at check: String) {
+        guard !isWaitingForRoom else { return }
+        isWaitingForRoom = true
+        service.waitForRoom(at: check) { [weak self] in
+            self?.isWaitingForRoom = false
+            self?.tick()
         }
     }
 
