@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClusterView
+import Glibc
 import JournalHistory
 import KafkaClient
 import Metadata
@@ -16,7 +17,8 @@ struct Doctor: ToolCommand {
             --host names. Ends as `martlet cluster health` does.
 
             It also names consumer groups that are beyond the end of a partition, and so may skip \
-            records. They do not make the cluster less healthy.
+            records, and warns 30 days before a daemon's certificate ends. Neither makes the \
+            cluster less healthy.
             """
     )
 
@@ -40,12 +42,13 @@ struct Doctor: ToolCommand {
     }
 
     func perform() async throws {
-        let (report, ofGroups) = try await cluster.withClient("martlet-cluster") { client in
+        let (report, found) = try await cluster.withClient("martlet-cluster") { client in
             let report = try await ClusterReport.read(client)
             let ofGroups = await Self.groupsAhead(report, client)
-            return (report, ofGroups)
+            let ending = await Self.endingCertificates(report, client)
+            return (report, Finding.all(report) + ofGroups + ending)
         }
-        var findings = Finding.all(report) + ofGroups
+        var findings = found
         if findings.contains(where: { $0.problem != nil }) {
             let history = ProblemHistory(entries())
             for place in findings.indices {
@@ -82,6 +85,18 @@ struct Doctor: ToolCommand {
             Terminal.say("martlet cluster doctor: consumer groups were not looked at: \(error)")
             return []
         }
+    }
+
+    private static func endingCertificates(
+        _ report: ClusterReport,
+        _ client: ClusterClient
+    ) async -> [Finding] {
+        // Daemons that are gone would cost time, when there are more urgent things to say.
+        guard case .success = report.controllers else { return [] }
+        let answering = Set(report.cluster.brokers.map(\.id))
+        let addresses = report.addresses.filter { answering.contains($0.key) }
+        let all = await client.certificates(of: addresses)
+        return Finding.endingCertificates(of: all, now: Int64(time(nil)))
     }
 
     private func show(_ report: ClusterReport, _ findings: [Finding]) {

@@ -1,0 +1,35 @@
+public import KafkaClient
+import Wording
+
+extension Finding {
+    /// As for `martlet cert status` and the journal.
+    private static let warningDays: Int64 = 30
+
+    /// Names the certificate that ends next, if that is soon.
+    ///
+    /// Of those that have ended, the daemons tell by themselves.
+    /// - Parameter now: seconds since 1970.
+    public static func endingCertificates(of all: [DaemonCertificates], now: Int64) -> [Finding] {
+        let soon = now..<now + warningDays * 86_400
+        let ending = all.flatMap { daemon in
+            daemon.certificates.filter { soon.contains($0.notAfter) }.map { (daemon, $0) }
+        }
+        guard let (daemon, first) = ending.min(by: { $0.1.notAfter < $1.1.notAfter }) else {
+            return []
+        }
+        let owner = "\(daemon.isController ? "controller" : "broker") \(daemon.id)"
+        let days = Int((first.notAfter - now) / 86_400)
+        let left = days == 0 ? "less than a day" : Words.count(days, "day")
+        let more = ending.count > 1 ? ", and others within \(warningDays) days" : ""
+        let renewal =
+            first.purpose.hasSuffix("_ca")
+            ? "Change to a new authority, and take the old one out"
+            : "Make new ones (martlet cert renew), install them (martlet cert install) and reload"
+        return [
+            Finding(
+                what: "The \(first.purpose) certificate of \(owner) ends in \(left)\(more).",
+                advice: "martlet cert status shows all. \(renewal); see martlet-security(7)."
+            )
+        ]
+    }
+}
