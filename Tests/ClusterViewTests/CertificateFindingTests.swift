@@ -1,9 +1,16 @@
+import JournalHistory
 import Testing
 
 @testable import ClusterView
 @testable import KafkaClient
 
 @Suite struct CertificateFindingTests {
+    @Test func `a broker with a wrong certificate is not called away`() {
+        let away = [1, 2].map { Finding(what: "\($0) away", advice: "", problem: .brokerAway($0)) }
+        let said = Finding.correcting(away, tlsProblems: [2: "expired"]).map(\.what)
+        #expect(said == ["Broker 2 is reached, but TLS with it fails: expired.", "1 away"])
+    }
+
     @Test func `the certificate that ends next is named from 30 days before`() {
         func said(days: Int64...) -> [String] {
             var daemon = DaemonCertificates(isController: true, id: 1)

@@ -46,7 +46,11 @@ struct Doctor: ToolCommand {
             let report = try await ClusterReport.read(client)
             let ofGroups = await Self.groupsAhead(report, client)
             let ending = await Self.endingCertificates(report, client)
-            return (report, Finding.all(report) + ofGroups + ending)
+            let all = Finding.all(report) + ofGroups + ending
+            let away = report.brokersAway
+            let addresses = report.addresses.filter { away.contains($0.key) }
+            let problems = await client.tlsProblems(of: addresses)
+            return (report, Finding.correcting(all, tlsProblems: problems))
         }
         var findings = found
         if findings.contains(where: { $0.problem != nil }) {
