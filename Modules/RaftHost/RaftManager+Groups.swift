@@ -28,6 +28,7 @@ extension RaftManager {
         do throws(RaftLogError) {
             let replayed = try replay(log, into: stateMachine, progress: progress)
             let replica = run(log, stateMachine: stateMachine, applied: replayed.applied)
+            replica.repairs.hasLostState = replayed.isFromBlank
             for change in replayed.changes { replica.applyConfChange(change) }
             let known = replica.directory.knownDamage(of: log)
             for entry in log.damagedEntries + replayed.damaged + known { replica.noteDamage(entry) }
@@ -49,12 +50,15 @@ extension RaftManager {
         /// The replayed changes of members that are newer than the members stored with the log.
         var changes: [Entry] = []
         var damaged: [DamagedEntry] = []
+        /// Whether it began with a blank state, since no saved one was whole.
+        var isFromBlank = false
     }
 
     /// The newest saved state of a log; a blank one if none is whole and nobody else has it.
     private func savedState(
         of log: GroupLog,
-        for stateMachine: any StateMachine
+        for stateMachine: any StateMachine,
+        isBlank: inout Bool
     ) throws(RaftLogError) -> StatePoint? {
         do throws(RaftLogError) { return try storage(of: log).log.loadState(of: log) } catch {
             guard case .damaged = error, log.isSoleVoter,
@@ -65,6 +69,7 @@ extension RaftManager {
                 )
             else { throw error }
             LogLines.blankState(of: log.identity.group, error, logger)
+            isBlank = true
             return log.firstState(blank)
         }
     }
@@ -78,7 +83,7 @@ extension RaftManager {
     ) throws(RaftLogError) -> Replayed {
         let commit = log.initialState.0.commit
         var replayed = Replayed(applied: log.firstIndex - 1)
-        let saved = try savedState(of: log, for: stateMachine)
+        let saved = try savedState(of: log, for: stateMachine, isBlank: &replayed.isFromBlank)
         if let saved {
             guard stateMachine.restore(saved.state, index: saved.point.index) else {
                 let path = "the state after entry \(saved.point.index)"

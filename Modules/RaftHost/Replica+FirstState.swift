@@ -25,6 +25,9 @@ extension Replica {
     /// Whether the state with which the log begins is known to be damaged.
     public var isFirstStateDamaged: Bool { repairs.firstState?.index == log.firstIndex - 1 }
 
+    /// Whether this replica was started with a blank state; no later state makes up for that.
+    public var hasLostState: Bool { repairs.hasLostState }
+
     /// Notes that the state with which the log begins cannot be read.
     func noteFirstStateDamage(_ reason: String) {
         log.adoptBeginning()

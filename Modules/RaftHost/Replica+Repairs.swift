@@ -29,6 +29,8 @@ struct Repairs {
     var leftBehind: LogIndex?
     /// The state with which the log begins, if it is damaged.
     var firstState: FirstStateRepair?
+    /// Whether the start found no whole state, and went on with a blank one.
+    var hasLostState = false
     /// Whether more than single entries cannot be read, and nobody else has them.
     var hidesEntries = false
     /// Whether all records before the log are to be fetched next, not only the damaged ones.

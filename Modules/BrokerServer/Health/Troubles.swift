@@ -29,6 +29,8 @@ enum Trouble: Equatable, Sendable {
     case hangingReads(directory: String)
     /// A write or a sync in a data directory has been under way for ten seconds.
     case hangingWrites(directory: String)
+    /// The only copy of a partition was started without any whole state.
+    case lostState(topic: String, partition: Int32)
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -42,6 +44,7 @@ enum Trouble: Equatable, Sendable {
         case olderControllers = "older_controllers"
         case hangingReads = "hanging_reads"
         case hangingWrites = "hanging_writes"
+        case lostState = "lost_state"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -59,13 +62,14 @@ enum Trouble: Equatable, Sendable {
         case .olderControllers: .olderControllers
         case .hangingReads: .hangingReads
         case .hangingWrites: .hangingWrites
+        case .lostState: .lostState
         }
     }
 
     /// The topic of clients that it names, if any.
     var topic: String? {
         switch self {
-        case .shareGroups(let topic, _), .compaction(let topic, _): topic
+        case .shareGroups(let topic, _), .compaction(let topic, _), .lostState(let topic, _): topic
         default: nil
         }
     }
@@ -88,6 +92,8 @@ enum Trouble: Equatable, Sendable {
         case .olderControllers: "the controllers have forgotten changes that this broker knows"
         case .hangingReads(let directory): "reads from \(directory) do not return in time"
         case .hangingWrites(let directory): "writes to \(directory) do not return in time"
+        case .lostState(let topic, let number):
+            "\(topic)-\(number) has lost its saved state, and any delayed messages in it"
         }
     }
 
@@ -125,6 +131,11 @@ enum Trouble: Equatable, Sendable {
         case .hangingWrites:
             "Producers wait, unless most copies lie on sound disks. Look at the disk: dmesg; "
                 + "iostat -x 1; smartctl -a. If several brokers say so, look at what they share."
+        case .lostState:
+            "Its records are there. The broker's journal says \"blank state\" of each such "
+                + "partition. martlet delayed list TOPIC shows what still waits: send the rest "
+                + "again. Look at the disk: dmesg; smartctl -a. This is said until a restart of "
+                + "the broker finds a whole state; one is saved whenever a segment ends."
         }
     }
 }

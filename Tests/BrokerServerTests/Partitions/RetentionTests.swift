@@ -415,6 +415,9 @@ import Testing
         }
         let again = try await Self.broker(after: broker)
         #expect(again.log.texts.contains { $0.contains("goes on with a blank state") })
+        try await eventually("it asks for attention") {
+            try await again.reference.run { $0.troubles == [.lostState(topic: "t", partition: 0)] }
+        }
         let other = try await again.client()
         // It has to lead first.
         try await eventually("the record is read") {
