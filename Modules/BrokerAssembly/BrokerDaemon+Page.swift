@@ -24,6 +24,9 @@ extension BrokerDaemon {
                 names?.contains { $0 == Principal(text: rule.principal)?.name } ?? true
             }
         }
+        options.credentials = { [recovered] user in
+            try await recovered.get().broker.credentials(of: user)
+        }
         options.loginRefused = { [audit = AuditLog(common.logger)] user, mechanism, address in
             audit.loginRefused(
                 principal: user.map { Principal($0) },

@@ -42,6 +42,8 @@ public struct PageOptions: Sendable {
     public var health: @Sendable () -> HealthReport
     /// The access rules that count for a user; nil asks for those of all users.
     public var rules: @Sendable (Principal?) async throws -> [AccessRule] = { _ in [] }
+    /// What the cluster keeps of a user's password; sessions end when it changes.
+    public var credentials: @Sendable (String) async throws -> [ScramCredential] = { _ in [] }
     /// Tells the audit of a refused login: the user, the mechanism, and the visitor's address.
     public var loginRefused: @Sendable (String?, SaslMechanism, String) -> Void = { _, _, _ in }
 

@@ -33,6 +33,8 @@ actor Sessions {
 
     private struct Session {
         let visitor: Visitor
+        /// What the cluster kept of the user's password at the login.
+        var stored: [ScramCredential] = []
         let start = ContinuousClock.now
         var lastUse = ContinuousClock.now
         var link: ClusterLink?
@@ -78,12 +80,22 @@ actor Sessions {
     }
 
     /// Who shows a token; where nobody logs in, all visitors are one.
-    func visitor(_ token: String?) throws(PageFailure) -> Visitor {
+    func visitor(_ token: String?) async throws -> Visitor {
         guard try !listener.mechanisms.isEmpty else { return Visitor(key: [], login: nil) }
         guard let token, let session = sessions[Self.key(token)] else {
             throw PageFailure(401, "log in first")
         }
+        // Brokers leave connections open after a new password, so they would not tell.
+        guard try await stored(for: session.visitor.login) == session.stored else {
+            end(session.visitor)
+            throw PageFailure(401, "the password has changed, or the user is gone: log in again")
+        }
         return session.visitor
+    }
+
+    private func stored(for login: ClientLogin?) async throws -> [ScramCredential] {
+        guard case .password(let user, _, _) = login else { return [] }
+        return try await options.credentials(user)
     }
 
     /// A visitor's connections.
@@ -128,6 +140,12 @@ actor Sessions {
         guard attempts.begin(from: address, at: .now) else {
             throw PageFailure(429, "too many logins have failed: wait for a minute")
         }
+        // Before the login, so that a change during it is not taken for what was checked.
+        let before: [ScramCredential]
+        do { before = try await stored(for: logins[0].0) } catch {
+            attempts.forgive(address)
+            throw error
+        }
         for (login, _) in logins {
             let link = try makeLink(login)
             do {
@@ -139,7 +157,7 @@ actor Sessions {
                 throw error
             }
             attempts.forgive(address)
-            return begin(login, link: link)
+            return begin(login, link: link, stored: before)
         }
         options.loginRefused(credentials.user, logins[0].1, address.description)
         let isToken = credentials.token != nil
@@ -166,9 +184,10 @@ actor Sessions {
     }
 
     /// Begins a session for a login that a broker has taken; returns its token.
-    func begin(_ login: ClientLogin, link: ClusterLink?) -> String {
+    func begin(_ login: ClientLogin, link: ClusterLink?, stored: [ScramCredential] = []) -> String {
         let token = Self.makeToken()
-        add(Session(visitor: Visitor(key: Self.key(token), login: login), link: link))
+        let visitor = Visitor(key: Self.key(token), login: login)
+        add(Session(visitor: visitor, stored: stored, link: link))
         return token
     }
 

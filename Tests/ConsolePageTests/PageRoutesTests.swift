@@ -174,4 +174,26 @@ import Testing
         #expect(await sessions.sweep(at: .now))
         #expect(await !sessions.sweep(at: .now + .seconds(31)))
     }
+
+    @Test func `a new password ends the sessions that began before it`() async throws {
+        func stored(_ byte: UInt8) -> ScramCredential {
+            let bytes = SecretBytes([byte])
+            return ScramCredential(
+                mechanism: .scramSHA256,
+                iterations: 4_096,
+                salt: bytes,
+                storedKey: bytes,
+                serverKey: bytes
+            )
+        }
+        var options = options
+        options.listener?.mechanisms = [.plain]
+        options.credentials = { [now = stored(2)] _ in [now] }
+        let sessions = Sessions(options)
+        let login = ClientLogin.password(user: "bob", password: "", mechanism: .plain)
+        let old = await sessions.begin(login, link: nil, stored: [stored(1)])
+        let new = await sessions.begin(login, link: nil, stored: [stored(2)])
+        await #expect(throws: PageFailure.self) { try await sessions.visitor(old) }
+        _ = try await sessions.visitor(new)
+    }
 }
