@@ -43,7 +43,8 @@ public final class CertificateWatch: Sendable {
         var changed: [String] = []
         for one in all {
             do throws(TLSError) {
-                guard try one.identity.reload() else { continue }
+                let warn = { LogLines.certificateInDoubt(one.name, $0, self.logger) }
+                guard try one.identity.reload(warn: warn) else { continue }
                 changed.append(one.name)
                 LogLines.certificateTaken(one.name, one.identity.certificate, logger)
             } catch {

@@ -25,6 +25,10 @@ enum LogLines {
         )
     }
 
+    static func certificateInDoubt(_ name: String, _ sentence: String, _ logger: Logger) {
+        logger.warning("\(sentence)", metadata: ["MARTLET_CERTIFICATE": "\(name)"])
+    }
+
     static func tokenKeysRefused(_ error: any Error, _ logger: Logger) {
         logger.error("The keys that tokens are checked with stay as they were: \(error)")
     }

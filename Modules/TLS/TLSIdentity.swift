@@ -57,10 +57,15 @@ public final class TLSIdentity: Sendable {
     /// A certificate of somebody else does not replace the right one. Daemons, which have a URI,
     /// also keep files whose authorities vouch for the own certificate rather than take others.
     ///
-    /// - Parameter now: seconds since 1970. A certificate that is not valid then does not replace
-    ///   one that is.
+    /// - Parameters:
+    ///   - now: seconds since 1970. A certificate that is not valid then does not replace one that
+    ///     is.
+    ///   - warn: gets a sentence for what is taken, but may be a mistake.
     /// - Returns: whether anything has changed.
-    public func reload(now: Int = time(nil)) throws(TLSError) -> Bool {
+    public func reload(
+        now: Int = time(nil),
+        warn: (String) -> Void = { _ in }
+    ) throws(TLSError) -> Bool {
         let found = try TLSMaterial(files)
         let held = current
         guard !found.isSame(as: held) else { return false }
@@ -76,6 +81,10 @@ public final class TLSIdentity: Sendable {
             throw .notVouchedFor(path: files.certificate, authorities: authorities)
         }
         material.withLock { $0 = found }
+        let doubts = uri == nil ? found.doubts(after: held) : []
+        if !doubts.isEmpty {
+            warn("Clients may refuse \(files.certificate): \(doubts.joined(separator: "; "))")
+        }
         return true
     }
 

@@ -88,6 +88,23 @@ import Testing
         #expect(try server.reload(), "clients may have another authority than their server")
     }
 
+    @Test func `a reload warns of other names, purposes and authorities`() throws {
+        let identity = try folder.identity("server")
+        var said = ""
+        try folder.make("server")
+        _ = try identity.reload { said += $0 }
+        #expect(said.isEmpty)
+        let validity = Validity(now: Int64(Date().timeIntervalSince1970), days: 1)
+        let made = try CertificateFolder().authority.issue(
+            .init(commonName: "b", hosts: ["127.0.0.1"], validity: validity, uses: [.client])
+        )
+        try folder.write("server.crt", made.certificate.pem)
+        try folder.write("server.key", made.key.pem)
+        _ = try identity.reload { said += $0 }
+        #expect(said.contains("for b1.example; its purposes lack serverAuth; another authority"))
+        #expect(identity.certificate.commonName == "b")
+    }
+
     @Test func `a daemon changes to a new authority step by step`() throws {
         let daemon = try TLSIdentity(folder.files("server"), uri: "martlet://broker/1")
         let new = try CertificateFolder().authority
