@@ -85,7 +85,15 @@ public final class TLSIdentity: Sendable {
         if !doubts.isEmpty {
             warn("Clients may refuse \(files.certificate): \(doubts.joined(separator: "; "))")
         }
+        if let path = files.revoked {
+            for doubt in found.doubtsOfRevoked(in: path, known: held.revoked) { warn(doubt) }
+        }
         return true
+    }
+
+    /// Sentences on revoked numbers that are, or may be, those of authorities, and have no effect.
+    public var doubtsOfRevoked: [String] {
+        files.revoked.map { current.doubtsOfRevoked(in: $0, known: []) } ?? []
     }
 
     private var current: TLSMaterial { material.withLock { $0 } }

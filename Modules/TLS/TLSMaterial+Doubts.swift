@@ -26,6 +26,33 @@ extension TLSMaterial {
         }
         return doubts
     }
+
+    /// Where the list of revoked certificates may do less than its writer thinks.
+    ///
+    /// The library does not tell which chain it has believed. Its former callback does, but ends
+    /// the process at a chain that fails for its policies, which a stolen authority can sign.
+    ///
+    /// - Parameter known: the numbers that were listed before.
+    func doubtsOfRevoked(in path: String, known: Set<String>) -> [String] {
+        guard !revoked.isEmpty, let authorities else { return [] }
+        let listed = Set(authorities + chain.dropFirst()).map(CertificateSummary.init)
+            .filter { revoked.contains($0.serial) }
+        var doubts = listed.map {
+            "\(path) lists \($0.serial), the number of the authority \($0.subject). What it has "
+                + "signed is NOT refused for that: see martlet-security(7)"
+        }.sorted()
+        // An authority that only the other side shows cannot be told by its number.
+        let added = revoked.subtracting(known).subtracting(listed.map(\.serial)).sorted()
+        if !added.isEmpty, authorities.contains(where: \.maySignAuthorities) {
+            let numbers = added.prefix(5).joined(separator: ", ")
+            doubts.append(
+                "\(path) lists \(numbers)\(added.count > 5 ? " and more" : ""). If an intermediate "
+                    + "authority is meant, what it has signed is NOT refused: see "
+                    + "martlet-security(7)"
+            )
+        }
+        return doubts
+    }
 }
 
 extension CertificateSummary {
@@ -60,5 +87,10 @@ extension NIOSSLCertificate {
 
     fileprivate var signerKeyID: ArraySlice<UInt8>? {
         values(of: "2.5.29.35")?.first { $0.tag == 0x80 }?.content
+    }
+
+    /// Whether its path length is not 0, as it is in those of `martlet cert init`.
+    fileprivate var maySignAuthorities: Bool {
+        values(of: "2.5.29.19")?.first { $0.tag == 0x02 }?.content != [0]
     }
 }
