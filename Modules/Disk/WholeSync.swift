@@ -67,10 +67,7 @@ extension RealFiles {
     /// ours. Only ext4 and XFS are known to report all failures.
     public func ownFileSystem(of directory: String) -> (any OpenFileSystem)? {
         guard WholeSync.isTrusted, let path = Self.realPath(of: directory),
-            let mounted = MountedFileSystem(
-                holding: path,
-                in: Self.text(of: "/proc/self/mountinfo")
-            ),
+            let mounted = MountedFileSystem(holding: path, in: Self.mounts()),
             ["ext4", "xfs"].contains(mounted.type), isAlone(on: mounted), !mounted.hasMountsBelow
         else { return nil }
         let descriptor = openDirectory(directory)
@@ -91,6 +88,11 @@ extension RealFiles {
         guard let path = realpath(directory, nil) else { return nil }
         defer { free(path) }
         return String(cString: path)
+    }
+
+    /// The kernel's list of what is mounted, which is long in the sandbox of a service.
+    static func mounts(_ path: String = "/proc/self/mountinfo") -> String {
+        text(of: path, bytesMax: 1 << 20)
     }
 
     /// A file's text, such as those of the kernel; empty if it cannot be read or is too long.

@@ -98,6 +98,14 @@ import Testing
         #expect(MountedFileSystem(holding: "/srv", in: "") == nil)
     }
 
+    @Test func `a long list of mounts is read`() throws {
+        let path = "/tmp/martlet-mounts-\(getpid())"
+        defer { unlink(path) }
+        let list = String(repeating: Self.mounts, count: 100)
+        try RealFiles().open(path, .create).write(Array(list.utf8), at: 0)
+        #expect(RealFiles.mounts(path) == list)
+    }
+
     @Test func `a file system is a directory's own if nothing else lies on it`() throws {
         var template = Array("/tmp/martlet-own-XXXXXX".utf8CString)
         try #require(mkdtemp(&template) != nil)
