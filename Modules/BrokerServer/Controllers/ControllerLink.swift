@@ -65,6 +65,8 @@ public actor ControllerLink {
     let logger: Logger
     let state: BrokerStateFile
     private let makeCommunicator: MakeCommunicator
+    /// For all calls that clients cause, so that heartbeats do not wait behind them.
+    private let clientsTurns = HandshakeTurns()
     private var leader: InterBrokerTarget?
     /// The addresses of ``controllers`` at which one of another cluster has answered.
     private var strangers: [String: ClusterID] = [:]
@@ -150,17 +152,17 @@ public actor ControllerLink {
 
     private func communicator(
         within limit: Duration?,
-        for requester: Requester? = nil
+        for requester: Requester? = nil,
+        turns: HandshakeTurns?
     ) -> any InterBrokerCommunicator {
-        makeCommunicator(
-            InterBrokerCaller(
-                role: .broker,
-                id: configuration.broker.rawValue,
-                clusterID: state.clusterID,
-                requester: requester
-            ),
-            limit
+        var caller = InterBrokerCaller(
+            role: .broker,
+            id: configuration.broker.rawValue,
+            clusterID: state.clusterID,
+            requester: requester
         )
+        caller.turns = turns
+        return makeCommunicator(caller, limit)
     }
 
     /// Asks the controller leader, following its successors until `attempts` are used up.
@@ -180,6 +182,7 @@ public actor ControllerLink {
         within limit: Duration? = nil,
         checksFirst: Bool = false
     ) async throws(InterBrokerError) -> Request.Response {
+        let turns = requester == nil ? nil : clientsTurns
         var last: InterBrokerError?
         for attempt in 0..<attempts {
             if attempt > 0 { try? await Task.sleep(for: configuration.retryInterval) }
@@ -188,14 +191,14 @@ public actor ControllerLink {
                 last = .refused(Refusal("this broker is not registered with a controller yet"))
                 continue
             }
-            guard let target = await findLeader() else { continue }
-            if checksFirst, await isSilent(target) {
+            guard let target = await findLeader(turns: turns) else { continue }
+            if checksFirst, await isSilent(target, turns: turns) {
                 forgetLeader(target)
                 last = nil
                 continue
             }
             do {
-                let answer = try await communicator(within: limit, for: requester)
+                let answer = try await communicator(within: limit, for: requester, turns: turns)
                     .send(request, to: target)
                 if isRegistered { note(.led) }
                 return answer
@@ -226,9 +229,9 @@ public actor ControllerLink {
     ///
     /// The kernel takes requests for a frozen process. A change that lies there cannot be sent to
     /// the next leader, because nobody knows whether it was made.
-    private func isSilent(_ target: InterBrokerTarget) async -> Bool {
+    private func isSilent(_ target: InterBrokerTarget, turns: HandshakeTurns?) async -> Bool {
         do throws(InterBrokerError) {
-            _ = try await communicator(within: configuration.patience)
+            _ = try await communicator(within: configuration.patience, turns: turns)
                 .send(ControllerDiscoverRequest(), to: target)
             return false
         } catch {
@@ -275,11 +278,11 @@ public actor ControllerLink {
     }
 
     /// The known leader, or else the newest one that the controllers of this cluster name.
-    private func findLeader() async -> InterBrokerTarget? {
+    private func findLeader(turns: HandshakeTurns?) async -> InterBrokerTarget? {
         if let leader { return leader }
         var answers: [Discovery] = []
         var found: [String: ClusterID] = [:]
-        let discovered = await discover()
+        let discovered = await discover(turns: turns)
         let fullState = ClusterHealth.Disk.full.rawValue
         full = Set(
             discovered.filter { (try? $0.1.get())?.condition?.diskState == fullState }
@@ -313,8 +316,8 @@ public actor ControllerLink {
     private typealias Discovery = Result<ControllerDiscoverResponse, InterBrokerError>
 
     /// Asks all controllers at once who leads, until the leader itself answers.
-    private func discover() async -> [(InterBrokerTarget, Discovery)] {
-        let communicator = communicator(within: configuration.patience)
+    private func discover(turns: HandshakeTurns?) async -> [(InterBrokerTarget, Discovery)] {
+        let communicator = communicator(within: configuration.patience, turns: turns)
         return await withTaskGroup(of: (InterBrokerTarget, Discovery).self) { group in
             for controller in controllers {
                 group.addTask {
@@ -350,7 +353,7 @@ public actor ControllerLink {
 
     /// What each controller says of its certificates, in order of their numbers.
     func certificates() async -> [ControllerCertificates] {
-        let communicator = communicator(within: configuration.patience)
+        let communicator = communicator(within: configuration.patience, turns: clientsTurns)
         let request = ControllerDiscoverRequest(wantsCertificates: true)
         // The settings may still name controllers that were removed.
         let known = state.controllers.isEmpty ? configuration.controllers : state.controllers

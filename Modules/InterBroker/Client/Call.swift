@@ -54,7 +54,7 @@ public func sendRequests<Request: InterBrokerRequest>(
     for (request, id) in zip(requests, ids) {
         frames.append(frame(request, caller.header(target: target.id, requestID: id)))
     }
-    let results = await exchange(frames, Request.self, target, caller.role, options)
+    let results = await exchange(frames, Request.self, target, caller, options)
     let metrics = CallMetrics(factory: options.metrics, side: "client")
     for result in results {
         var label = "ok"
@@ -107,27 +107,45 @@ func frame<Request: InterBrokerRequest>(
     }
 }
 
+/// Opens a connection that closes at the call's deadline.
+///
+/// The time counts from the caller's turn: a wait on this side does not show that a peer is silent.
+private func connectInTurn(
+    to target: InterBrokerTarget,
+    for type: InterBrokerRequestType,
+    as caller: InterBrokerCaller,
+    _ options: CallOptions
+) async throws(InterBrokerError) -> BrokerConnection {
+    func open() async throws(InterBrokerError) -> BrokerConnection {
+        let deadline = NIODeadline.now() + TimeAmount(options.deadline)
+        let connection = try await connect(to: target, for: type, as: caller.role, options)
+        connection.expire(at: deadline)
+        return connection
+    }
+    guard options.tls != nil, let turns = caller.turns else { return try await open() }
+    return try await turns.run(to: target, open)
+}
+
 /// Connects, sends all valid requests at once, and reads the answers in order.
 private func exchange<Request: InterBrokerRequest>(
     _ frames: [Result<ByteBuffer, InterBrokerError>],
     _ type: Request.Type,
     _ target: InterBrokerTarget,
-    _ sender: SenderRole,
+    _ caller: InterBrokerCaller,
     _ options: CallOptions
 ) async -> [Result<Request.Response, InterBrokerError>] {
     let address = target.address
     let connection: BrokerConnection
     let deadline = NIODeadline.now() + TimeAmount(options.deadline)
-    let key = KeptConnections.Key(target: target, role: type.type.receiver(from: sender))
+    let key = KeptConnections.Key(target: target, role: type.type.receiver(from: caller.role))
     if let kept = await options.connections?.take(key, until: deadline) {
         connection = kept
     } else {
         do {
-            connection = try await connect(to: target, for: type.type, as: sender, options)
+            connection = try await connectInTurn(to: target, for: type.type, as: caller, options)
         } catch {
             return frames.map { _ in .failure(error) }
         }
-        connection.expire(at: deadline)
     }
     InterBrokerLogLines.connected(to: address, for: type.type, options.logger)
     let results = await withTaskCancellationHandler {

@@ -19,6 +19,8 @@ public struct InterBrokerCaller: Sendable {
     public var orderKey: OrderKey?
     /// The client's user whose request is carried out; nil if the daemon itself wants something.
     public var requester: Requester?
+    /// Where its TLS handshakes wait for their turn; nil if they begin at once.
+    public var turns: HandshakeTurns?
 
     /// Describes a caller.
     public init(
