@@ -25,8 +25,20 @@ final class RecordWriter {
     /// The writes that other brokers have not answered yet, by their numbers.
     private var calls: [Int: Call] = [:]
     private var callCount = 0
+    /// Each call is a connection, and every share group of every partition may want one at once.
+    private let turns: WorkTurns
 
-    init(_ broker: Broker) { self.broker = broker }
+    /// How many calls to one broker are under way.
+    static let callsMax = 8
+
+    init(_ broker: Broker) {
+        self.broker = broker
+        turns = WorkTurns(
+            eventLoop: broker.eventLoop,
+            underWayMax: .max,
+            underWayPerAddressMax: Self.callsMax
+        )
+    }
 
     /// Appends records to one partition of a topic, all or none, with the present time.
     ///
@@ -114,11 +126,18 @@ final class RecordWriter {
         }
         callCount += 1
         calls[callCount] = Call(group: group, leader: leader, completion: completion)
-        broker.call(leader, WriteRecordsRequest(group: group, batch: batch)) {
-            [weak self, callCount] response in
-            guard self?.calls.removeValue(forKey: callCount) != nil else { return }
-            guard let response else { return completion(.networkException) }
-            completion(KafkaError(rawValue: response.errorCode) ?? .unknownServerError)
+        let end: (KafkaError) -> Void = { [weak self, callCount] error in
+            self?.calls.removeValue(forKey: callCount)?.completion(error)
+        }
+        turns.run(for: "\(leader)") { [weak self, callCount] done in
+            guard let self, calls[callCount] != nil else { return done() }
+            broker.call(leader, WriteRecordsRequest(group: group, batch: batch)) { response in
+                done()
+                guard let response else { return end(.networkException) }
+                end(KafkaError(rawValue: response.errorCode) ?? .unknownServerError)
+            }
+        } refused: {
+            end(.requestTimedOut)
         }
     }
 }

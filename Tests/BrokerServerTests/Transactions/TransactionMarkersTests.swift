@@ -135,6 +135,18 @@ import Testing
         stage.manual.close()
     }
 
+    @Test func `dead letters take only a few connections to a broker`() throws {
+        let stage = try Stage()
+        let writer = stage.manual.broker.recordWriter
+        for _ in 0..<20 {
+            writer.write(records: [Record(key: nil, value: [1])], to: "far", spread: 0) { _ in }
+        }
+        try #require(stage.others.calls.count == RecordWriter.callsMax)
+        stage.others.calls[0].answer(nil)
+        #expect(stage.others.calls.count == RecordWriter.callsMax + 1)
+        stage.manual.close()
+    }
+
     @Test func `ends do not wait for a silent broker when another one leads`() throws {
         let stage = try Stage(farOn: [2, 3])
         stage.end(producer: 1)
