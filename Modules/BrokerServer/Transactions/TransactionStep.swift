@@ -238,7 +238,7 @@ enum TransactionRules {
     /// | state | repeated abort | repeated commit | abort | commit |
     /// |---|---|---|---|---|
     /// | Empty | fenced | fenced | new epoch | invalid state |
-    /// | CompleteAbort | same answer | invalid state | new epoch | invalid state |
+    /// | CompleteAbort | same answer | fenced | new epoch | invalid state |
     /// | CompleteCommit | invalid state | same answer | new epoch | invalid state |
     private static func endWithNewEpoch(
         _ current: TransactionMetadata,
@@ -255,7 +255,8 @@ enum TransactionRules {
             switch current.state {
             case .completeCommit where commits, .completeAbort where !commits:
                 return .answer(TransactionAnswer(producer: current.producer))
-            case .completeCommit, .completeAbort: return .refuse(.invalidTransactionState)
+            case .completeCommit: return .refuse(.invalidTransactionState)
+            // A commit that comes after the timeout is late, not wrong (KAFKA-20785).
             default: return .refuse(.producerFenced)
             }
         }

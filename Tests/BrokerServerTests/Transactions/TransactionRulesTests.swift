@@ -208,7 +208,7 @@ import Testing
         EndCase(state: .empty, commits: true, isRepeated: false, outcome: .invalid),
         EndCase(state: .completeAbort, commits: false, isRepeated: true, outcome: .same),
         EndCase(state: .completeAbort, commits: false, isRepeated: false, outcome: .newEpoch),
-        EndCase(state: .completeAbort, commits: true, isRepeated: true, outcome: .invalid),
+        EndCase(state: .completeAbort, commits: true, isRepeated: true, outcome: .fenced),
         EndCase(state: .completeAbort, commits: true, isRepeated: false, outcome: .invalid),
         EndCase(state: .completeCommit, commits: false, isRepeated: true, outcome: .invalid),
         EndCase(state: .completeCommit, commits: false, isRepeated: false, outcome: .newEpoch),
@@ -296,7 +296,7 @@ import Testing
         let aborted = aborting.completed(at: 30)
         let write = TransactionRequest.add(Self.producer, ["t": [0]], clientVersion: 2)
         #expect(step(aborted, write).answer?.error == .producerFenced)
-        #expect(step(aborted, end(5, commits: true)).answer?.error == .invalidTransactionState)
+        #expect(step(aborted, end(5, commits: true)).answer?.error == .producerFenced)
         // It hears of the abort, and of its epoch.
         #expect(step(aborted, end(5, commits: false)).answer?.producer.epoch == 6)
         // Unless another client has come.
