@@ -99,6 +99,23 @@ extension ClusterController {
         }
     }
 
+    /// Throws if a copy is silent though its broker is heard: it may hold the newest records.
+    private func requireNoneOutOfReach(_ copies: [PartitionCopy]) throws(RequestFailure) {
+        for copy in copies where copy.state == nil && copy.refusal == nil {
+            guard let broker = store.metadata.broker(copy.node.broker), broker.isOnline else {
+                continue
+            }
+            throw RequestFailure(
+                .invalidRequest,
+                """
+                broker \(broker.id) runs, but does not say what its copy holds: see that the \
+                controllers and brokers reach it at \(broker.peerAddress). If it has just ended, \
+                try again in a few seconds
+                """
+            )
+        }
+    }
+
     /// Throws if copies are being moved away that would not be replaced.
     ///
     /// If they came back, they could form a second group.
@@ -128,6 +145,7 @@ extension ClusterController {
     ) async throws(RequestFailure) {
         let best = try PartitionRecovery.best(of: copies)
         try requireNoMove(of: info, besides: best)
+        try requireNoneOutOfReach(copies)
         guard let broker = store.metadata.broker(best.node.broker),
             let caller = leaderState.callers[broker.id]
         else { throw RequestFailure(.requestTimedOut, "the best copy's broker is away again") }

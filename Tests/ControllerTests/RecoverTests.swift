@@ -74,6 +74,7 @@ import Testing
         #expect(refused.errorCode == 42 && refused.message.contains("away from broker 2, 3"))
         #expect(world.brokers[1].alone.isEmpty)
         #expect(try await world.reassign("orders", to: nil).errorCode == 0)
+        for id: Int32 in [2, 3] { try await world.lose(id) }
         #expect(try await world.controller.recoverPartition(recovery).errorCode == 0)
         #expect(world.brokers[1].alone[1001] != nil)
     }
@@ -100,6 +101,9 @@ import Testing
         #expect(asked.copies.allSatisfy { $0.refusal == nil }, "who is away says nothing")
         #expect(world.brokers[1].alone.isEmpty, "so far it was only asked")
         request.recovers = true
+        let early = try await world.controller.recoverPartition(request)
+        #expect(early.message.contains("runs, but does not say"), "they still count as online")
+        for id: Int32 in [2, 3] { try await world.lose(id) }
         #expect(try await world.controller.recoverPartition(request).errorCode == 0)
         #expect(world.brokers[1].alone[1001] ?? 0 > 1_000_000, "later than the lost copies, too")
         let info = try #require(world.log.store.metadata.partition(1001)?.info)
