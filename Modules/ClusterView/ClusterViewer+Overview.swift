@@ -141,6 +141,7 @@ extension Overview {
         }
         for id in report.leavingBrokers { found[id]?.isLeaving = true }
         for (id, remarks) in report.remarks { found[id]?.remarks = remarks }
+        for id in report.cluster.unreachedBrokers { found[id]?.remarks = ["no answer here"] }
         brokers = found.values.sorted { $0.id < $1.id }
     }
 

@@ -216,6 +216,10 @@ extension ClusterDescription {
             let own = views.first { $0.broker == brokers[place].id }
             brokers[place].condition = own?.condition
         }
+        // A broker that hears no controllers goes on naming those that have died since.
+        let heard = views.filter { $0.condition?.lacksControllers == false }
+            .flatMap(\.cluster.brokers)
+        unreachedBrokers = Set(heard.map(\.id)).subtracting(answering).sorted()
 
         var known: [String: [(broker: Int32, topic: TopicDescription)]] = [:]
         for view in views {

@@ -145,6 +145,10 @@ public struct ClusterDescription: Equatable, Sendable {
     public var brokers: [BrokerDescription]
     /// The topics, by name.
     public var topics: [TopicDescription]
+    /// The brokers that the cluster hears and that did not answer a survey, by number.
+    ///
+    /// One that has just died is among them for a few seconds.
+    public var unreachedBrokers: [Int32] = []
 }
 
 /// A topic to be created.

@@ -24,7 +24,10 @@ extension ClusterTests {
                 )
                 #expect(status.contains("no leader         orders: partitions 0-2"))
                 let port = cluster.broker(2).clientPort
-                #expect(status.contains(":\(port) (away)"), "\(status)")
+                try await eventually("the cluster misses broker 2") {
+                    let answer = try await cluster.attempt("cluster", "status")
+                    return answer.output.contains(":\(port) (away)")
+                }
                 try await survivor.untilHealth("503", #""partitions_without_leader":3"#)
                 #expect(try await survivor.metric("martlet_partitions_without_leader") == 3)
                 #expect(try await survivor.metric("martlet_partitions_under_replicated") == 3)

@@ -132,6 +132,15 @@ import Testing
         )
     }
 
+    @Test func `a broker that the cluster hears is not given up`() {
+        var cluster = cluster(partitions: 1, led: 0)
+        cluster.unreachedBrokers = [2]
+        let report = ClusterReport(of: cluster)
+        let advice = Finding.all(report).map(\.advice).joined()
+        #expect(!advice.contains("replace-broker") && !advice.contains("topic recover"))
+        #expect(Overview(report).brokers[1].remarks == ["no answer here"])
+    }
+
     @Test func `no repair is promised where no other copy is in sync`() {
         func advice(inSync: [Int32]) -> String? {
             var cluster = cluster(partitions: 1, led: inSync.isEmpty ? 0 : 1)

@@ -58,6 +58,14 @@ import Testing
         #expect(try #require(ClusterDescription(joining: views)).brokersWithoutListener == [3])
     }
 
+    @Test func `only who hears the controllers knows that a silent broker runs`() {
+        var one = view(of: 1, brokers: [1, 2], leader: 2)
+        one.condition = BrokerCondition()
+        #expect(ClusterDescription(joining: [one])?.unreachedBrokers == [2])
+        one.condition?.lacksControllers = true
+        #expect(ClusterDescription(joining: [one])?.unreachedBrokers == [])
+    }
+
     @Test func `a survivor that repeats what it heard credits nobody`() throws {
         let cluster = try #require(ClusterDescription(joining: [view(of: 1, leader: 2)]))
         let partition = cluster.topics[0].partitions[0]

@@ -45,6 +45,10 @@ struct CanStop: ToolCommand {
     private static let askingMax = Duration.seconds(10)
 
     private func judge(_ description: ClusterDescription, _ client: ClusterClient) async throws {
+        guard !description.unreachedBrokers.contains(id) else {
+            print("no: broker \(id) does not answer here, though the cluster hears it")
+            throw ExitCode(ToolStatus.refused.rawValue)
+        }
         let holds = description.topics.flatMap(\.partitions).contains { $0.replicas.contains(id) }
         guard description.brokers.contains(where: { $0.id == id }) else {
             guard holds else { throw ToolFailure(.usage, "there is no broker \(id)") }

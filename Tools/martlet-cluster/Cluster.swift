@@ -148,8 +148,9 @@ struct Status: ToolCommand {
         // A broker that is away is known by the copies that it holds.
         let away = Set(holds.keys).subtracting(cluster.brokers.map(\.id))
         for id in away.sorted() {
+            let state = cluster.unreachedBrokers.contains(id) ? "(no answer here)" : "(away)"
             table.add([
-                String(id), addresses[id].map { "\($0) (away)" } ?? "(away)", "-", "0",
+                String(id), addresses[id].map { "\($0) \(state)" } ?? state, "-", "0",
                 String(holds[id, default: 0]),
                 String(behind[id, default: 0]),
             ])

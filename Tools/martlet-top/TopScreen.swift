@@ -156,7 +156,7 @@ struct TopScreen {
                 Piece(Words.grouped(broker.leaders)), Piece(Words.grouped(broker.replicas)),
                 Piece(Self.rate(broker.rates?.bytesIn)), Piece(Self.rate(broker.rates?.bytesOut)),
                 Piece(Self.time(broker.latency?.p99Milliseconds)), disk(broker),
-                broker.isUp
+                broker.isUp || !broker.remarks.isEmpty
                     ? Piece(remarks.joined(separator: ", "), .doubtful) : Piece("away", .bad),
             ])
         }

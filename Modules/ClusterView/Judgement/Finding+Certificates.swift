@@ -14,7 +14,7 @@ extension Finding {
             Finding(
                 what: "Broker \(broker) is reached, but TLS with it fails: \(reason).",
                 advice: "Look at its certificates (martlet cert status), install right ones and "
-                    + "reload it. Until then it counts as away here, and the partitions that it "
+                    + "reload it. Until then its copies count as missing, and partitions that it "
                     + "leads as without a leader: do not recover them, and do not replace it."
             )
         }

@@ -126,6 +126,20 @@ public struct Finding: Encodable, Equatable, Sendable {
             let copies = report.cluster.topics.flatMap(\.partitions)
                 .count { $0.replicas.contains(broker) }
             let address = report.addresses[broker].map { " (\($0))" } ?? ""
+            guard !report.cluster.unreachedBrokers.contains(broker) else {
+                return Finding(
+                    what: "Broker \(broker)\(address) does not answer here, though the cluster "
+                        + "hears it.",
+                    advice: """
+                        If it has just ended, look again in a few seconds. Otherwise it runs: do \
+                        not replace it. Look at firewalls, its advertised address, its limit of \
+                        connections, certificates and logins. martlet cluster brokers, with only \
+                        its address as --bootstrap, shows the error. Until then its copies count \
+                        as missing here.
+                        """,
+                    problem: .brokerAway(broker)
+                )
+            }
             // With fewer, its copies could not go anywhere else.
             let remove =
                 report.cluster.brokers.count < ClusterReport.usualCopies
@@ -143,9 +157,17 @@ public struct Finding: Encodable, Equatable, Sendable {
     private static func leaderless(_ report: ClusterReport) -> [Finding] {
         report.leaderless.map { shortage in
             let away = report.brokersAway.filter(shortage.brokers.contains)
+            guard !away.contains(where: report.cluster.unreachedBrokers.contains) else {
+                return Finding(
+                    what: "No leader answers here: \(shortage.name).",
+                    advice: "Other clients may still be served. Do not recover anything: see "
+                        + "first to broker \(Words.list(away))."
+                )
+            }
             let back =
                 away.isEmpty
                 ? "A new topic or an election takes a few seconds: look again first. "
+                    + "All of these brokers run: see that they reach each other's peer addresses. "
                     + "If a broker lacks a disk or a partition's folder, put it back and restart "
                     + "the broker. "
                 : "Bring back broker \(Words.list(away)). "
