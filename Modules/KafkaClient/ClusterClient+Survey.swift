@@ -177,6 +177,23 @@ extension ClusterClient {
         return addresses
     }
 
+    /// Those of the brokers that answer here and hear no controller leader, by number.
+    ///
+    /// The cluster takes them for away, so a survey may not ask them.
+    public func cutOffBrokers(among brokers: [Int32: Address]) async -> [Int32] {
+        await withTaskGroup(of: Int32?.self) { group in
+            for (id, address) in brokers {
+                group.addTask {
+                    let condition = try? await self.condition(of: address)
+                    return condition?.lacksControllers == true ? id : nil
+                }
+            }
+            var found: [Int32] = []
+            for await case let id? in group { found.append(id) }
+            return found.sorted()
+        }
+    }
+
     /// Asks the broker at an address, once and without much patience.
     func ask<Request: KafkaMessage, Response: KafkaMessage>(
         _ address: Address,

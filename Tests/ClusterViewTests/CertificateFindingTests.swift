@@ -9,6 +9,8 @@ import Testing
         let away = [1, 2].map { Finding(what: "\($0) away", advice: "", problem: .brokerAway($0)) }
         let said = Finding.correcting(away, tlsProblems: [2: "expired"]).map(\.what)
         #expect(said == ["Broker 2 is reached, but TLS with it fails: expired.", "1 away"])
+        let cutOff = Finding.correcting(away, cutOff: [2]).map(\.what)
+        #expect(cutOff == ["1 away", "Broker 2 runs, but is cut off from the cluster."])
     }
 
     @Test func `the certificate that ends next is named from 30 days before`() {

@@ -49,8 +49,10 @@ struct Doctor: ToolCommand {
             let all = Finding.all(report) + ofGroups + ending
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
-            let problems = await client.tlsProblems(of: addresses)
-            return (report, Finding.correcting(all, tlsProblems: problems))
+            async let problems = client.tlsProblems(of: addresses)
+            let cutOff = await client.cutOffBrokers(among: addresses)
+            let corrected = Finding.correcting(all, cutOff: cutOff)
+            return (report, Finding.correcting(corrected, tlsProblems: await problems))
         }
         var findings = found
         if findings.contains(where: { $0.problem != nil }) {

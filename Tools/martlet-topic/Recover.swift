@@ -155,7 +155,21 @@ struct Recover: ToolCommand {
     ) async throws -> [Int64?] {
         let brokers = try await client.survey(topics: []).brokers
         var ends: [Int64?] = []
-        for partition in partitions { ends.append(try await show(partition, brokers, client)) }
+        var silent: Set<Int32> = []
+        for partition in partitions {
+            let (copies, committed) = try await client.describeCopies(of: partition)
+            silent.formUnion(copies.filter { $0.end == nil && $0.refusal == nil }.map(\.broker))
+            ends.append(show(partition, copies, committed: committed, brokers))
+        }
+        // The controllers cannot tell a broker that is cut off from one that is lost.
+        let addresses = await client.brokerAddresses().filter { silent.contains($0.key) }
+        if let running = await client.cutOffBrokers(among: addresses).first {
+            throw ToolFailure(
+                .refused,
+                "broker \(running) runs, but is cut off from the controllers; nothing was changed",
+                advice: "Its copy may be whole. Mend the network or the certificates between them."
+            )
+        }
         return ends
     }
 
@@ -172,10 +186,10 @@ struct Recover: ToolCommand {
 
     private static func show(
         _ partition: PartitionName,
-        _ brokers: [BrokerDescription],
-        _ client: ClusterClient
-    ) async throws -> Int64? {
-        let (copies, committed) = try await client.describeCopies(of: partition)
+        _ copies: [CopyDescription],
+        committed: Int64,
+        _ brokers: [BrokerDescription]
+    ) -> Int64? {
         var table = TextTable(["\(partition)", "end offset"], rightAligned: [1])
         for copy in copies {
             let end = copy.end.map { $0 == 0 ? "(empty)" : String($0) }

@@ -26,6 +26,22 @@ public struct Finding: Encodable, Equatable, Sendable {
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
     }
 
+    /// Says of brokers that only the cluster misses that they run.
+    public static func correcting(_ all: [Finding], cutOff: [Int32]) -> [Finding] {
+        all.map { finding in
+            guard case .brokerAway(let broker)? = finding.problem, cutOff.contains(broker) else {
+                return finding
+            }
+            return Finding(
+                what: "Broker \(broker) runs, but is cut off from the cluster.",
+                advice: "journalctl -u brokerd there says why. Look at the network and the "
+                    + "certificates between it and the other daemons. Do not replace it, and do "
+                    + "not recover its partitions.",
+                problem: finding.problem
+            )
+        }
+    }
+
     /// What daemons say in their own words.
     private static func troubles(_ report: ClusterReport) -> [Finding] {
         let ofMachines = ((try? report.controllers.get())?.troubles ?? []).map { trouble in
@@ -104,7 +120,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                 Finding(
                     what: "No controller leads, so that nothing can be changed: \(error)",
                     advice: "Start a majority of the controllers, with room on their disks; "
-                        + "journalctl -u controllerd says more. "
+                        + "journalctl -u controllerd says more. If they run, look at the network "
+                        + "to them, and ask through another broker. "
                         + "If most have lost their data for ever: "
                         + "martlet cluster recover-controllers --help"
                 )
