@@ -167,6 +167,17 @@ import Testing
         #expect(advice.contains("look again first"))
     }
 
+    @Test func `no repair is promised to two damaged copies`() {
+        var cluster = cluster(partitions: 1, led: 1)
+        cluster.brokers.append(BrokerDescription(id: 2, address: Address(host: "h", port: 2)))
+        cluster.topics[0].partitions[0].inSync = [1, 2]
+        for place in 0...1 {
+            cluster.brokers[place].condition = BrokerCondition(diskState: 0, damagedCopies: 1)
+        }
+        let advice = Finding.all(ClusterReport(of: cluster)).map(\.advice).joined()
+        #expect(advice.contains("one at a time") && !advice.contains("by themselves"))
+    }
+
     @Test func `new copies that wait for a broker are not said to catch up by themselves`() {
         var cluster = cluster(partitions: 1, led: 1)
         cluster.brokers.append(BrokerDescription(id: 2, address: Address(host: "h", port: 2)))

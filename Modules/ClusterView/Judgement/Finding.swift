@@ -259,7 +259,17 @@ public struct Finding: Encodable, Equatable, Sendable {
             $0.replicas.contains(broker)
         }
         let lacksLeader = held.contains { $0.leader < 0 }
-        let promise = lacksLeader ? "may repair them" : "repair them by themselves"
+        let damaged = report.cluster.brokers.filter { $0.condition?.damagedCopies ?? 0 > 0 }
+        let mayShareDamage = damaged.contains { other in
+            other.id != broker && held.contains { $0.replicas.contains(other.id) }
+        }
+        let promise =
+            lacksLeader || mayShareDamage ? "may repair them" : "repair them by themselves"
+        let compacted =
+            mayShareDamage
+            ? "If two copies of a compacted partition stay damaged and the third is whole, no "
+                + "repair may come: do not trim or recover, but replace the two one at a time; "
+                + "see \"If two copies\" in martlet-operations(7). Otherwise: " : ""
         let repair =
             held.contains { $0.inSync.contains { $0 != broker } }
             ? "Other copies \(promise). What no other copy has whole is lost"
@@ -276,7 +286,7 @@ public struct Finding: Encodable, Equatable, Sendable {
         return """
             If the broker's journal says "unreadable" or "Input/output error", the records may be \
             whole: delete nothing, see to the disk, then restart the broker. The rest is about \
-            damaged records. \
+            damaged records. \(compacted)\
             \(repair), and readers and new copies stop there. If the broker's journal names \
             offsets, martlet topic trim deletes all records up to them. \(whole)If it names only \
             a first state, no record is lost, and it says what to do. Look at the disk, \
