@@ -50,6 +50,7 @@ extension ModernGroup {
             throw .groupMaxSizeReached
         }
         renew(&member, context)
+        narrowTarget(of: &member, knownAs: oldID, isJoining: true, context)
         put(member, as: memberID, insteadOf: oldID)
         return memberID
     }

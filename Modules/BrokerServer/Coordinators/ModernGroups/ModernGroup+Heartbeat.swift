@@ -31,6 +31,8 @@ extension ModernGroup {
             if patterns[pattern] == nil { awaitPattern(context.now) }
         }
         member.visibility = beat.visibility
+        let isJoining = beat.epoch == MemberHeartbeat.joining
+        narrowTarget(of: &member, knownAs: oldID, isJoining: isJoining, context)
         put(member, as: beat.memberID, insteadOf: oldID)
     }
 

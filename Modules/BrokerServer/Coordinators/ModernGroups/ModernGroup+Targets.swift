@@ -223,6 +223,27 @@ extension ModernGroup {
         planning.handOverEnd = now + context.timing.heartbeatInterval + .seconds(1)
     }
 
+    /// Keeps a member whose subscription has changed from getting partitions of the former one.
+    ///
+    /// Its next target may come later than its next answer (KAFKA-19431). A member that does not
+    /// join keeps what it reads until then, since its new pattern may match that, too.
+    func narrowTarget(
+        of member: inout ModernMember,
+        knownAs oldID: String,
+        isJoining: Bool,
+        _ context: GroupContext
+    ) {
+        let new = member.subscription
+        guard let old = members[oldID]?.subscription,
+            old.topics != new.topics || old.pattern != new.pattern
+        else { return }
+        let matched: [String] = new.pattern.flatMap { patterns[$0]?.matches?.topics } ?? []
+        let names = new.topics + matched
+        let wanted = Set(names.compactMap { context.topics.groupTopic(named: $0)?.id })
+        let read = isJoining ? [:] : member.assignment.assigned
+        member.target = member.target.filter { wanted.contains($0.topic) || read[$0] != nil }
+    }
+
     /// Changes the list of topics in which a share group may have state.
     mutating func changeShareTopics(
         adding: [GroupTopic],

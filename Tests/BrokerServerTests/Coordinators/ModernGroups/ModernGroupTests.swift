@@ -99,6 +99,15 @@ import Testing
         #expect(try driver.beat("b").assignment == all)
     }
 
+    @Test func `a member that comes back gets nothing of a topic that it has left`() throws {
+        let driver = Driver { $0.assignmentInterval = .milliseconds(500) }
+        driver.world.topics.set("u", partitions: 1)
+        try driver.answer(Driver.joining("a", instance: "one", topics: ["t", "u"]))
+        try driver.answer(MemberHeartbeat(memberID: "a", epoch: -2, instanceID: "one"))
+        let back = try driver.answer(Driver.joining("b", instance: "one"))
+        #expect(back.assignment == driver.topics.partitions("t"))
+    }
+
     @Test func `an answer waits for the log, and what the log refuses has not happened`() throws {
         driver.log.commitsAtOnce = false
         var answers: [Result<MemberAnswer, GroupRefusal>] = []
