@@ -10,6 +10,8 @@ extension ClassicGroup {
     ) -> [ClassicGroupAction] {
         if let error = refusal(of: request) {
             refuse(request, ticket, error)
+            // By joining again the members say what they offer, before this client asks again.
+            if error == .coordinatorLoadInProgress, state == .stable { prepareRebalance(now) }
         } else if request.memberID.isEmpty {
             joinWithoutID(request, ticket, now)
         } else if let place = pending.firstIndex(where: { $0.id.hasBytes(of: request.memberID) }) {
@@ -45,13 +47,18 @@ extension ClassicGroup {
             [request.instanceID ?? "", request.protocolType] + request.protocols.map(\.name)
         if names.contains(where: { $0.utf8.count > Int16.max }) { return .invalidRequest }
         if !accepts(request) { return .groupMaxSizeReached }
-        return supports(request) ? nil : .inconsistentGroupProtocol
+        return refusal(ofProtocolsIn: request)
+    }
+
+    /// The member that a request comes from, or whose place it takes.
+    private func sender(of request: JoinRequest) -> Int? {
+        let known = request.memberID.isEmpty ? nil : index(of: request.memberID)
+        return known ?? request.instanceID.flatMap { index(ofInstance: $0) }
     }
 
     /// Whether there is room for the client: by count, and by bytes.
     private func accepts(_ request: JoinRequest) -> Bool {
-        var known = request.memberID.isEmpty ? nil : index(of: request.memberID)
-        if let instanceID = request.instanceID { known = known ?? index(ofInstance: instanceID) }
+        let known = sender(of: request)
         var count = members.count
         if known == nil { count += 1 }
         guard count <= settings.membersMax else { return false }
@@ -64,11 +71,22 @@ extension ClassicGroup {
         return bytes <= settings.groupBytesMax
     }
 
-    private func supports(_ request: JoinRequest) -> Bool {
-        guard !request.protocolType.isEmpty, !request.protocols.isEmpty else { return false }
-        guard !members.isEmpty else { return true }
-        guard request.protocolType == protocolType else { return false }
-        return request.protocols.contains { isCommon($0.name) }
+    /// Why a client's protocols do not fit; it is to ask again if that is not known yet.
+    private func refusal(ofProtocolsIn request: JoinRequest) -> KafkaError? {
+        guard !request.protocolType.isEmpty, members.isEmpty || request.protocolType == protocolType
+        else { return .inconsistentGroupProtocol }
+        if request.protocols.contains(where: { isCommon($0.name) }) { return nil }
+        let own = sender(of: request)
+        var error = KafkaError.inconsistentGroupProtocol
+        for offered in request.protocols {
+            let lacking = members.indices.lazy.filter { member in
+                !members[member].protocols.contains { $0.name.hasBytes(of: offered.name) }
+            }
+            guard lacking.allSatisfy({ members[$0].mayOfferMore }) else { continue }
+            if lacking.allSatisfy({ $0 == own }) { return nil }
+            error = .coordinatorLoadInProgress
+        }
+        return error
     }
 
     /// Whether every member offers a protocol.
@@ -194,6 +212,7 @@ extension ClassicGroup {
         members[member].sessionTimeout = request.sessionTimeout
         members[member].rebalanceTimeout = request.rebalanceTimeout
         members[member].protocols = request.protocols
+        members[member].mayOfferMore = false
         members[member].join = ticket
         if !members[member].isNew { renew(member, now) }
     }

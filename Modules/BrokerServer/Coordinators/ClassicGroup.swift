@@ -99,6 +99,7 @@ struct ClassicGroup: Sendable {
                 deadline: now.uptime + session
             )
             member.isNew = false
+            member.mayOfferMore = true
             member.hasSynced = true
             member.storedGeneration = image.generation
             members.append(member)

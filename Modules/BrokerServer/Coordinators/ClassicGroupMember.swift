@@ -23,6 +23,8 @@ struct ClassicGroupMember: Equatable, Sendable {
     var rebalanceTimeout: TimeAmount
     /// In the member's order of preference.
     var protocols: [MemberProtocol]
+    /// Whether `protocols` is from the group's record, which has only the one in use.
+    var mayOfferMore = false
     var assignment: [UInt8] = []
     /// The parked JoinGroup.
     var join: WaitingRequestID?

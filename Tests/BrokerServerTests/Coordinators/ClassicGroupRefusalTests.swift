@@ -23,6 +23,22 @@ struct ClassicGroupRefusalTests {
         #expect(driver.joins[none]?.error == .inconsistentGroupProtocol)
     }
 
+    @Test(arguments: [("sticky", KafkaError.memberIDRequired), ("odd", .inconsistentGroupProtocol)])
+    func `a new coordinator asks the members what they offer`(name: String, error: KafkaError) {
+        var (driver, leader, follower) = ClassicGroupDriver.twoStable()
+        let stored = driver.group.image
+        driver.group = ClassicGroup(id: "g", image: stored, settings: .quick, now: driver.now)
+        let request = driver.request(protocols: [(name, "")])
+        for id in [leader, follower] {
+            let early = driver.join(request)
+            #expect(driver.joins[early]?.error == .coordinatorLoadInProgress)
+            #expect(driver.group.state == .preparingRebalance)
+            driver.join(driver.request(id, protocols: [("range", ""), ("sticky", "")]))
+        }
+        let late = driver.join(request)
+        #expect(driver.joins[late]?.error == error)
+    }
+
     @Test func `the protocol that most members prefer among the common ones is chosen`() {
         var driver = ClassicGroupDriver()
         let first = driver.joinNew(protocols: [("range", "a"), ("sticky", "b")])
