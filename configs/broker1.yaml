@@ -17,7 +17,7 @@ data_directory: data/broker1
 # fills them again on the other disks. If you have replaced a disk, the first or another one, create an
 # empty file new-disk at its path (touch /srv/disk2/martlet/new-disk) and restart the broker. Unless all
 # its directories are empty, it does not take an empty folder for a new disk by itself, since a disk
-# that is not mounted looks the same. Under systemd a path outside of /var/lib/martlet also needs
+# that is not mounted looks the same. Under systemd each path but /var/lib/martlet/broker needs
 # ReadWritePaths= in a drop-in (systemctl edit brokerd).
 # default: none | 1 to 32 paths, none inside another
 # data_directories: [/srv/disk1/martlet, /srv/disk2/martlet]

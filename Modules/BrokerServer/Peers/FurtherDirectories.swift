@@ -56,7 +56,7 @@ public struct FurtherDirectories: Equatable, Sendable {
             case .unusable(let path, let reason):
                 """
                 cannot use \(path), which data_directories names: \(reason). It must belong to the \
-                user of the daemon; under systemd, a path outside /var/lib/martlet also needs \
+                user of the daemon; under systemd, each path but the default one also needs \
                 ReadWritePaths=-\(path) in a drop-in (systemctl edit brokerd)
                 """
             case .firstMissing(let path, let other, let reason):
