@@ -94,11 +94,12 @@ final class PendingShareFetch: WaitingFetch {
         } then: { [self] (finds: [ShareVisit.Find]) in
             connection.reserve(-wish.bytesMax)
             for (place, find) in finds { note(find, at: place) }
-            guard let last = finds.last(where: { !$0.find.locked.isEmpty }) else {
+            guard let first = finds.first(where: { !$0.find.locked.isEmpty }) else {
                 return visit(stop + 1)
             }
             // The next fetch begins with another shard, and within this one with another partition.
-            exchange.session.putLast(sources.map(\.place), after: last.place)
+            // Not behind the last one with records: a batch before it may not have fitted.
+            exchange.session.putLast(sources.map(\.place), after: first.place)
             finish()
         }
     }

@@ -81,7 +81,7 @@ final class ShareSession {
         return true
     }
 
-    /// Puts the partitions of a shard behind all others, and last the one that has given records.
+    /// Puts the partitions of a shard behind all others, and last the one that has had its turn.
     ///
     /// So all have their turn where one of them could fill every answer.
     func putLast(_ visited: [SharePlace], after last: SharePlace) {

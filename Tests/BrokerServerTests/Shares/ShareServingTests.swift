@@ -207,6 +207,22 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a partition whose batch did not fit comes first in the next fetch`() async throws {
+        let (broker, client) = try await start(partitions: 3)
+        let large = String(repeating: "l", count: 2_000)
+        try await produce(client, testBatch([large]), to: 1)
+        let member = try await ShareMember("m", broker)
+        for round in 0..<2 {
+            try await produce(client, testBatch(["a"]), to: 0)
+            try await produce(client, testBatch(["c"]), to: 2)
+            var request = member.requests.fetch([0, 1, 2])
+            request.maxBytes = 1_000
+            let values = ShareMember.got(try await member.call(request))
+            #expect(values.contains(large + "x1") == (round == 1))
+        }
+        try await broker.stop()
+    }
+
     @Test func `a group that begins at a time waits for its turn to search`() async throws {
         let (broker, client) = try await start(group: [
             "share.auto.offset.reset": "by_duration:PT1H"
