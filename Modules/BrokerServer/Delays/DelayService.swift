@@ -58,6 +58,8 @@ final class DelayService {
     private let logger: Logger
     /// Atomic, since a reader's thread may be the last one to let a reservation go.
     private let bytesUnderWay = Atomic(0)
+    /// Those who wait to read a batch, in the order of their turns.
+    private var readers: Deque<() -> Void> = []
     /// How many questions each check-back has not answered.
     private var asked: [String: Int] = [:]
     /// The partitions that wait for room at each check-back, in the order of their turns.
@@ -68,6 +70,8 @@ final class DelayService {
     private var nextWaitingLine: [HeldMessage.Kind: Int64] = [:]
 
     private static let bytesUnderWayMax = 16 << 20
+    /// Between two looks for room: nobody tells when a reservation ends.
+    private static let roomPause = TimeAmount.milliseconds(4)
     private static let askedMax = 4
 
     init(_ shard: Shard) {
@@ -82,9 +86,6 @@ final class DelayService {
     /// Whether the broker holds as many messages as it may.
     var isFull: Bool { limits.heldMessages.load(ordering: .relaxed) >= settings.messagesMax }
 
-    /// Whether another batch may be read.
-    var hasRoom: Bool { bytesUnderWay.load(ordering: .relaxed) < Self.bytesUnderWayMax }
-
     /// Counts messages that a replica holds more, or fewer.
     func count(_ change: Int) { limits.heldMessages.wrappingAdd(change, ordering: .relaxed) }
 
@@ -93,6 +94,7 @@ final class DelayService {
         isStopped = true
         for partition in partitions.values { partition.delays?.leadershipChanged() }
         partitions = [:]
+        readers = []
     }
 
     /// Does the regular work; called ten times a second.
@@ -107,6 +109,31 @@ final class DelayService {
             let count = all.reduce(0) { $0 + ($1.delays?.leader?.held.count(kind) ?? 0) }
             gauges[Int(kind.rawValue)].set(count)
         }
+    }
+}
+
+// MARK: Room for batches
+
+extension DelayService {
+    private var hasRoom: Bool { bytesUnderWay.load(ordering: .relaxed) < Self.bytesUnderWayMax }
+
+    /// Whether a batch may be read at once; nobody passes those who wait.
+    var mayRead: Bool { readers.isEmpty && hasRoom }
+
+    /// Calls back when one batch may be read, after all who have waited longer.
+    func waitToRead(_ turn: @escaping () -> Void) {
+        readers.append(turn)
+        if readers.count == 1 { lookForRoomSoon() }
+    }
+
+    private func lookForRoomSoon() {
+        let look: () -> Void = { [weak self] in
+            guard let self else { return }
+            while hasRoom, let turn = readers.popFirst() { turn() }
+            if !readers.isEmpty { lookForRoomSoon() }
+        }
+        let bound = NIOLoopBound(look, eventLoop: eventLoop)
+        eventLoop.scheduleTask(in: Self.roomPause) { bound.value() }
     }
 }
 

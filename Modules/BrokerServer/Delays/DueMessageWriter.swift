@@ -20,6 +20,8 @@ final class DueMessageWriter {
     private var queue = DueQueue()
     private var timer: (time: Int64, task: Scheduled<Void>)?
     private var isReading = false
+    /// Whether it stands in the service's line; it has no timer then.
+    private var isWaitingToRead = false
     /// Batches that are read or on their way.
     private var underWay = 0
     /// The next batch is not read before this time; Unix milliseconds.
@@ -67,6 +69,7 @@ final class DueMessageWriter {
         // Messages that were cancelled long before their time must not fill the queue.
         let count = leader.held.count(kind)
         if queue.count > (count == 0 ? 0 : 2 * count + 4_096) { return reload() }
+        guard !isWaitingToRead else { return }
         guard let first = queue.first, !isReading, underWay < (kind == .dead ? 1 : 8) else {
             return
         }
@@ -85,14 +88,14 @@ final class DueMessageWriter {
         timer = (time, task)
     }
 
-    private func wake() {
-        timer = nil
+    private func wake(hasTurn: Bool = false) {
+        (timer, isWaitingToRead) = (nil, false)
         defer { plan() }
         let now = service.now()
         guard now >= notBefore, let first = queue.first, first.due <= now else { return }
-        guard service.hasRoom else {
-            notBefore = now + Self.gatheringMilliseconds
-            return
+        guard hasTurn || service.mayRead else {
+            isWaitingToRead = true
+            return service.waitToRead { [weak self] in self?.wake(hasTurn: true) }
         }
         if kind == .dead, leader.configs.deadLetterTopic == nil {
             return pause(after: .unknownTopicOrPartition)
