@@ -55,7 +55,10 @@ extension ClusterClient {
         guard options.tls != nil else { return [:] }
         return await withTaskGroup(of: (Int32, String?).self) { group in
             for (id, address) in brokers {
-                group.addTask { (id, await self.tlsProblem(at: address)) }
+                group.addTask {
+                    let problem = await self.tlsProblem(at: address)
+                    return (id, problem)
+                }
             }
             return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }

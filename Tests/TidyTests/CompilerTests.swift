@@ -20,12 +20,14 @@ import Testing
 
     private static func makesTupleAroundAwait(_ text: String) -> Bool {
         guard text.containsBytes("await") else { return false }
-        guard let start = text.firstRange(of: "return (") else { return false }
+        guard let start = text.firstRange(of: "return (") ?? text.firstRange(of: "{ (")
+        else { return false }
         return text[start.upperBound...].contains(/,.*\bawait\b/)
     }
 
     @Test func `a tuple around an await is found`() {
         #expect(Self.makesTupleAroundAwait("    return (id, try await ask(id))"))
+        #expect(Self.makesTupleAroundAwait("    group.addTask { (id, await ask(id)) }"))
         #expect(!Self.makesTupleAroundAwait("    return (id, answer)"))
         #expect(!Self.makesTupleAroundAwait("    return try await ask(id, (1, 2))"))
     }

@@ -52,7 +52,8 @@ struct Doctor: ToolCommand {
             async let problems = client.tlsProblems(of: addresses)
             let cutOff = await client.cutOffBrokers(among: addresses)
             let corrected = Finding.correcting(all, cutOff: cutOff)
-            return (report, Finding.correcting(corrected, tlsProblems: await problems))
+            let findings = Finding.correcting(corrected, tlsProblems: await problems)
+            return (report, findings)
         }
         var findings = found
         if findings.contains(where: { $0.problem != nil }) {
