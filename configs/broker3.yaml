@@ -222,7 +222,8 @@ auto_leader_rebalance: true
 
 # Event loops that partitions and clients' connections are spread over, so that several cores work
 # for clients. A partition belongs to one of them while the daemon runs; each start may have another
-# number. More than one pays only where there are cores for them.
+# number. More than one pays only where there are cores for them. "auto" counts only the cores that
+# CPUQuota= and CPUAffinity= of the unit allow.
 # default: auto | auto (one for each core but one, and at least one) or 1 to 8
 shards: auto
 

@@ -69,7 +69,9 @@ extension BrokerSettings {
 
     /// The event loops that partitions belong to: as set, or one for each core but one.
     var shardMap: ShardMap {
-        ShardMap(count: shards ?? min(max(1, System.coreCount - 1), ShardMap.countMax))
+        // NIO knows the limits of a container, but not those of a unit.
+        let cores = min(System.coreCount, ProcessLimits.coresMax() ?? .max)
+        return ShardMap(count: shards ?? min(max(1, cores - 1), ShardMap.countMax))
     }
 
     /// The memory for requests and answers of clients: as set, or as the unit allows.

@@ -35,12 +35,39 @@ public enum ProcessLimits {
     ///   - groups: `/proc/self/cgroup`; the line that begins with `0::` holds the group's path.
     ///   - limit: what `memory.max` of a group says: a number of bytes, or `max`.
     static func memoryMax(groups: String, limit: (String) -> String) -> Int? {
+        leastLimit(groups: groups) { Int(limit($0).prefix { $0 != "\n" }) }
+    }
+
+    /// How many cores this process may keep busy (`CPUQuota=`, `CPUAffinity=`); nil if unknown.
+    public static func coresMax() -> Int? {
+        coresMax(status: text(of: "/proc/self/status"), groups: text(of: "/proc/self/cgroup")) {
+            text(of: "/sys/fs/cgroup\($0)/cpu.max")
+        }
+    }
+
+    /// The lesser of the allowed cores and the quota; a part of a core counts as a whole one.
+    ///
+    /// - Parameters:
+    ///   - status: `/proc/self/status`; it has a hexadecimal mask of the allowed cores.
+    ///   - quota: what `cpu.max` of a group says: microseconds or `max`, and the period.
+    static func coresMax(status: String, groups: String, quota: (String) -> String) -> Int? {
+        let key = "Cpus_allowed:"
+        let mask = status.split(separator: "\n").first { $0.hasPrefix(key) }?.dropFirst(key.count)
+        let allowed = mask?.compactMap(\.hexDigitValue).map(\.nonzeroBitCount).reduce(0, +)
+        let byQuota = leastLimit(groups: groups) { group in
+            let times = quota(group).split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
+            guard times.count == 2, times.allSatisfy({ $0 > 0 }) else { return nil }
+            return (times[0] - 1) / times[1] + 1
+        }
+        return [allowed, byQuota].compactMap { $0 }.min()
+    }
+
+    private static func leastLimit(groups: String, limit: (String) -> Int?) -> Int? {
         let own = groups.split(separator: "\n").first { $0.hasPrefix("0::/") }
         guard var path = own?.dropFirst(3) else { return nil }
         var least: Int?
         while true {
-            let bytes = Int(limit(path == "/" ? "" : String(path)).prefix { $0 != "\n" })
-            if let bytes { least = min(least ?? bytes, bytes) }
+            if let own = limit(path == "/" ? "" : String(path)) { least = min(least ?? own, own) }
             guard path.count > 1, let slash = path.lastIndex(of: "/") else { return least }
             path = slash == path.startIndex ? "/" : path[..<slash]
         }

@@ -40,6 +40,17 @@ import Testing
         #expect(ProcessLimits.memoryMax(groups: "") { _ in "1" } == nil)
     }
 
+    @Test func `the quota and the affinity of a unit limit its cores`() {
+        let status = "Name:\tbrokerd\nCpus_allowed:\t01,000000f0\nCpus_allowed_list:\t4-7,32\n"
+        for (quota, cores) in [("max", 5), ("900000", 5), ("200000", 2), ("250000", 3)] {
+            let found = ProcessLimits.coresMax(status: status, groups: "0::/a.slice/b.service\n") {
+                $0 == "/a.slice" ? "\(quota) 100000\n" : ""
+            }
+            #expect(found == cores)
+        }
+        #expect(ProcessLimits.coresMax() ?? 0 > 0)
+    }
+
     @Test func `the line has its event's id`() {
         let entry = LogLines.limitTooLow("brokerd", "it needs more")
         #expect(entry.message == "brokerd cannot start: it needs more")
