@@ -65,7 +65,10 @@ extension Array where Element: Sendable {
             var results: [(Int, Value)] = []
             for (place, element) in enumerated() {
                 if place >= width, let result = await group.next() { results.append(result) }
-                group.addTask { (place, await work(element)) }
+                group.addTask {
+                    let result = await work(element)
+                    return (place, result)
+                }
             }
             for await result in group { results.append(result) }
             return results.sorted { $0.0 < $1.0 }.map(\.1)

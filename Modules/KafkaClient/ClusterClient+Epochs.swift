@@ -67,7 +67,10 @@ extension ClusterClient {
             waiting = waiting.dropFirst(part.count)
             let answers: [Answer] = await withTaskGroup(of: Answer.self) { group in
                 for (name, offset, epoch) in part {
-                    group.addTask { (name, await self.reusedOffset(of: name, offset, epoch)) }
+                    group.addTask {
+                        let reused = await self.reusedOffset(of: name, offset, epoch)
+                        return (name, reused)
+                    }
                 }
                 return await group.reduce(into: []) { $0.append($1) }
             }

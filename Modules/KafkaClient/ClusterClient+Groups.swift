@@ -64,7 +64,10 @@ extension ClusterClient {
             of: (BrokerDescription, Result<Response, KafkaClientError>).self
         ) { group in
             for broker in brokers {
-                group.addTask { (broker, await self.ask(broker, api, request, code: code)) }
+                group.addTask {
+                    let answer = await self.ask(broker, api, request, code: code)
+                    return (broker, answer)
+                }
             }
             var results: [(BrokerDescription, Result<Response, KafkaClientError>)] = []
             for await result in group { results.append(result) }
