@@ -14,11 +14,14 @@ extension ClusterTests {
                 try await cluster.create("orders", partitions: 3)
                 let load = try await Load(on: cluster, topic: "orders", partitions: 3, writers: 2)
                 let controller = cluster.controllers[0]
-                controller.send(SIGKILL)
-                Places.remove(controller.dataDirectory)
                 let command =
                     ["recover-controllers", "--config", controller.settingsFile]
                     + cluster.brokers.map(\.dataDirectory)
+                controller.send(SIGKILL)
+                _ = try await controller.untilEnded()
+                Places.remove(controller.dataDirectory)
+                let few = try await cluster.run("martlet-cluster", command.dropLast() + ["--yes"])
+                try #require(few.errors.contains("--without-broker"), "\(few.report)")
                 let unsure = try await cluster.run("martlet-cluster", command)
                 #expect(unsure.exit == .status(1), "nobody has said yes: \(unsure.report)")
                 let recovered = try await cluster.run("martlet-cluster", command + ["--yes"])

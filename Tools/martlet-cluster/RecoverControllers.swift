@@ -29,6 +29,9 @@ struct RecoverControllers: ToolCommand {
     @Option(help: ArgumentHelp("The settings of the new controller.", valueName: "file"))
     var config = "/etc/martlet/controllerd.yaml"
 
+    @Option(help: ArgumentHelp("A broker whose copy is lost; may be repeated.", valueName: "id"))
+    var withoutBroker: [Int32] = []
+
     @Flag(help: "Do not ask.")
     var yes = false
 
@@ -49,6 +52,7 @@ struct RecoverControllers: ToolCommand {
         let copies = try read(files)
         let newest = copies.max { $0.copy.metadata.isBehind($1.copy.metadata) }
         guard let newest else { throw ToolFailure(.usage, "no directory is given") }
+        try requireAll(copies, of: newest.copy.metadata)
         show(copies, newest, settings)
         guard yes || Terminal.confirm("Begin with controller \(settings.controllerID)?") else {
             throw ToolFailure(.refused, "nothing was changed")
@@ -83,6 +87,23 @@ struct RecoverControllers: ToolCommand {
                 advice: "Stop controllerd and move the directory away; keep it until all is well."
             )
         }
+    }
+
+    /// A copy cannot tell how old it is, and the new controller overwrites all newer ones.
+    private func requireAll(_ copies: [Copy], of metadata: ClusterMetadata) throws {
+        let named = copies.compactMap(\.copy.broker) + withoutBroker
+        let missing = metadata.brokers.map(\.id.rawValue).filter { !named.contains($0) }
+        guard !missing.isEmpty else { return }
+        let options = missing.map { "--without-broker \($0)" }.joined(separator: " ")
+        throw ToolFailure(
+            .refused,
+            "no copy of broker \(Words.list(missing)) is given; nothing was changed",
+            advice: """
+                Topics that only a missing copy knows would be lost. Bring metadata.journal and \
+                broker.json of each broker in a folder of its own, and name all folders. Only if \
+                these files are lost: \(options)
+                """
+        )
     }
 
     private func read(_ files: RealFiles) throws -> [Copy] {
@@ -126,7 +147,8 @@ struct RecoverControllers: ToolCommand {
             brokers      \(Words.list(silent))
             controller   \(settings.controllerID)@\(settings.advertised.peer), alone
             Missing are changes of topics and settings that none of these copies had heard of: \
-            usually none, at most those of the last second. Records are not concerned.
+            usually none, if they are fresh and one of their brokers heard the controllers to the \
+            end. Otherwise partitions that were created or moved since then may be lost.
             The former controllers must never be started with their old data again. More \
             controllers are added afterwards, with martlet cluster add-controller.
             """

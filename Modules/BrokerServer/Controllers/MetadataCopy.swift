@@ -4,6 +4,8 @@ public import Model
 
 /// The cluster's metadata as a broker has them on its disk, read from outside.
 public struct MetadataCopy: Sendable {
+    /// The number of its broker; nil if `broker.json` is missing.
+    public let broker: Int32?
     /// What it knew last.
     public let metadata: ClusterMetadata
     /// The newest controller epoch that it has seen; 0 if that is not known.
@@ -21,9 +23,9 @@ public struct MetadataCopy: Sendable {
             let content = try MetadataJournalContent(of: files.open(path, .read))
             metadata = content.metadata
             damage = content.damage
-            epoch = try ControllerEpoch(
-                BrokerStateFile.read(directory: directory, files: files)?.controllerEpoch ?? 0
-            )
+            let state = try BrokerStateFile.read(directory: directory, files: files)
+            broker = state?.brokerID
+            epoch = ControllerEpoch(state?.controllerEpoch ?? 0)
         } catch {
             throw Unreadable(description: "\(path): \(error)")
         }
