@@ -1,4 +1,5 @@
 public import Disk
+import InterBroker
 public import Metadata
 public import Model
 import Raft
@@ -26,6 +27,16 @@ public enum RecoveredController {
             case .storage(let reason): reason
             }
         }
+    }
+
+    /// Whether something takes connections at the address of a former controller.
+    ///
+    /// Nothing is asked: only a daemon of the cluster would get an answer.
+    public static func isListening(at address: String) async -> Bool {
+        guard let connection = try? await connectToSpecificBroker(address, timeout: .seconds(3))
+        else { return false }
+        connection.close()
+        return true
     }
 
     /// Writes the directory, which must be empty; returns when everything is durable.

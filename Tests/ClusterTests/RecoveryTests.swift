@@ -17,6 +17,8 @@ extension ClusterTests {
                 let command =
                     ["recover-controllers", "--config", controller.settingsFile]
                     + cluster.brokers.map(\.dataDirectory)
+                let early = try await cluster.run("martlet-cluster", command + ["--yes"])
+                #expect(early.errors.contains("controller 1 seems to run"), "\(early.report)")
                 controller.send(SIGKILL)
                 _ = try await controller.untilEnded()
                 Places.remove(controller.dataDirectory)

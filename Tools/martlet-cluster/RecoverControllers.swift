@@ -32,6 +32,14 @@ struct RecoverControllers: ToolCommand {
     @Option(help: ArgumentHelp("A broker whose copy is lost; may be repeated.", valueName: "id"))
     var withoutBroker: [Int32] = []
 
+    @Option(
+        help: ArgumentHelp(
+            "A former controller at whose address something else listens; may be repeated.",
+            valueName: "id"
+        )
+    )
+    var ignoreController: [Int32] = []
+
     @Flag(help: "Do not ask.")
     var yes = false
 
@@ -48,10 +56,11 @@ struct RecoverControllers: ToolCommand {
             throw ToolFailure(.usage, "\(error)")
         }
         let files = RealFiles()
-        try requireEmpty(settings.dataDirectory, files)
         let copies = try read(files)
         let newest = copies.max { $0.copy.metadata.isBehind($1.copy.metadata) }
         guard let newest else { throw ToolFailure(.usage, "no directory is given") }
+        try await requireStopped(newest.copy.metadata.controllerReplicas)
+        try requireEmpty(settings.dataDirectory, files)
         try requireAll(copies, of: newest.copy.metadata)
         show(copies, newest, settings)
         guard yes || Terminal.confirm("Begin with controller \(settings.controllerID)?") else {
@@ -72,6 +81,22 @@ struct RecoverControllers: ToolCommand {
         }
         print("\(settings.dataDirectory) is written: start it with systemctl start controllerd")
         print("Should partitions stay without a leader then, restart their brokers one by one.")
+    }
+
+    /// Brokers stay with controllers that run, and forget what these did once they meet a new one.
+    private func requireStopped(_ controllers: [ControllerReplica]) async throws {
+        for former in controllers where !ignoreController.contains(former.id.rawValue) {
+            guard await RecoveredController.isListening(at: former.address) else { continue }
+            throw ToolFailure(
+                .refused,
+                "controller \(former.id) seems to run at \(former.address); nothing was changed",
+                advice: """
+                    If most controllers have their data, use martlet cluster replace-controller. \
+                    Otherwise stop all of them first. If something else listens there: \
+                    --ignore-controller \(former.id)
+                    """
+            )
+        }
     }
 
     private func requireEmpty(_ path: String, _ files: RealFiles) throws {
