@@ -31,6 +31,7 @@ struct ReplaceBroker: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
+            try await requireSilent(client)
             try await client.releaseBroker(id)
             print("broker \(id) may be started elsewhere now, with an empty data directory")
             guard wait else { return }
@@ -47,6 +48,23 @@ struct ReplaceBroker: ToolCommand {
                 advice: """
                     martlet cluster status says whether its number is still free. If not, run this \
                     again, then start brokerd on the new machine.
+                    """
+            )
+        }
+    }
+
+    /// The controllers cannot tell a broker that is cut off from one that is lost.
+    ///
+    /// Once it is replaced its address is forgotten, and no recovery could find out either.
+    private func requireSilent(_ client: ClusterClient) async throws {
+        let address = await client.brokerAddresses().filter { $0.key == id }
+        guard await client.cutOffBrokers(among: address).isEmpty else {
+            throw ToolFailure(
+                .refused,
+                "broker \(id) runs, but is cut off from the controllers; nothing was changed",
+                advice: """
+                    It may have records that no other broker has. See martlet cluster doctor. To \
+                    replace it all the same, stop it first, with its socket units if it has any.
                     """
             )
         }
