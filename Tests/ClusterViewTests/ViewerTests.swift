@@ -141,6 +141,17 @@ import Testing
         #expect(Overview(report).brokers[1].remarks == ["no answer here"])
     }
 
+    @Test func `brokers with the same address need attention`() {
+        var cluster = cluster(partitions: 1, led: 1)
+        cluster.brokers[0].condition = BrokerCondition()
+        cluster.brokers.append(cluster.brokers[0])
+        cluster.brokers[1].id = 2
+        let report = ClusterReport(of: cluster)
+        #expect(report.verdict.contains("2 brokers need attention"))
+        let said = Finding.all(report).map(\.what)
+        #expect(said.contains("Broker 2: it advertises the same address as broker 1, h:1."))
+    }
+
     @Test func `no repair is promised where no other copy is in sync`() {
         func advice(inSync: [Int32]) -> String? {
             var cluster = cluster(partitions: 1, led: inSync.isEmpty ? 0 : 1)
@@ -294,7 +305,7 @@ import Testing
 
     @Test func `dead letters that have no topic to go to are a finding, with what to do`() {
         let brokers = [Int32(1), 2].map { id in
-            var broker = BrokerDescription(id: id, address: Address(host: "h", port: 1))
+            var broker = BrokerDescription(id: id, address: Address(host: "h", port: Int(id)))
             broker.condition = BrokerCondition()
             broker.condition?.waitingDeadLetters = [
                 id == 1 ? WaitingDeadLetters(topic: "mail", deadLetterTopic: nil, count: 1) : nil,

@@ -207,7 +207,9 @@ public struct ClusterReport: Sendable {
     /// What a broker says of its troubles; to lack the controllers is one if others reach them.
     func troubles(of broker: BrokerDescription) -> [(what: String, advice: String)] {
         guard let condition = broker.condition else { return [] }
-        let told = condition.troubles.map { (what: $0.what, advice: $0.advice) }
+        let told =
+            sharedAddress(of: broker)
+            + condition.troubles.map { (what: $0.what, advice: $0.advice) }
         guard condition.lacksControllers, case .success(let quorum) = controllers else {
             return told
         }
@@ -221,6 +223,20 @@ public struct ClusterReport: Sendable {
                 + "certificates between it and the controllers."
         )
         return [cutOff] + told
+    }
+
+    /// One broker answers for all that advertise its address, so each of them looks well.
+    private func sharedAddress(of broker: BrokerDescription) -> [(what: String, advice: String)] {
+        let others = cluster.brokers.filter { $0.address == broker.address && $0.id != broker.id }
+        guard !others.isEmpty else { return [] }
+        let trouble = (
+            what: "it advertises the same address as broker \(Words.list(others.map(\.id))), "
+                + "\(broker.address)",
+            advice: "Clients reach only one of them, and miss the leaders on the others: recover "
+                + "nothing. Correct the advertised address in the settings of the broker that is "
+                + "not there, and restart it."
+        )
+        return [trouble]
     }
 
     /// A broker's own health, as it describes it.
