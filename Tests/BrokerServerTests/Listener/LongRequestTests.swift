@@ -2,6 +2,7 @@ import KafkaProtocol
 import LogCapture
 import Model
 import NIOCore
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -457,7 +458,7 @@ import Testing
         let longest = watch.takeLongest()
         print("\(api): the longest turn took \(longest) ms")
         // Processor time. One quadratic walk over 100,000 names takes many seconds.
-        #expect(longest < 500)
+        #expect(longest < (TestBuild.isOptimised ? 500 : 2_500))
         await client.close()
         try await broker.stop()
     }
