@@ -50,30 +50,6 @@ extension ClusterClient {
         return found + more.filter { $0.isController || !known.contains($0.id) }
     }
 
-    /// Why no TLS comes about, for those of the brokers that are reached and fail in that way.
-    public func tlsProblems(of brokers: [Int32: Address]) async -> [Int32: String] {
-        guard options.tls != nil else { return [:] }
-        return await withTaskGroup(of: (Int32, String?).self) { group in
-            for (id, address) in brokers {
-                group.addTask {
-                    let problem = await self.tlsProblem(at: address)
-                    return (id, problem)
-                }
-            }
-            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
-        }
-    }
-
-    private func tlsProblem(at address: Address) async -> String? {
-        let request = DescribeClusterRequest()
-        do {
-            let _: DescribeClusterResponse = try await ask(address, .describeCluster, request)
-        } catch {
-            if case .encryption(_, let reason) = error { return reason }
-        }
-        return nil
-    }
-
     private func certificates(
         of id: Int32,
         at address: Address,

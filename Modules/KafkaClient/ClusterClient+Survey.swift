@@ -2,6 +2,14 @@ import KafkaProtocol
 public import Model
 import NIOCore
 
+/// What shows that a broker runs, though it seems to be away.
+public enum SignOfLife: Equatable, Sendable {
+    /// It answers here, and hears no controller leader.
+    case cutOff
+    /// It takes the connection, but TLS with it fails.
+    case failingTLS(reason: String)
+}
+
 /// What one broker says of the cluster.
 public struct BrokerView: Sendable {
     /// The broker that says it.
@@ -177,20 +185,25 @@ extension ClusterClient {
         return addresses
     }
 
-    /// Those of the brokers that answer here and hear no controller leader, by number.
-    ///
-    /// The cluster takes them for away, so a survey may not ask them.
-    public func cutOffBrokers(among brokers: [Int32: Address]) async -> [Int32] {
-        await withTaskGroup(of: Int32?.self) { group in
+    /// Tries the addresses of brokers that seem to be away; a survey may not have asked them.
+    public func signsOfLife(of brokers: [Int32: Address]) async -> [Int32: SignOfLife] {
+        await withTaskGroup(of: (Int32, SignOfLife?).self) { group in
             for (id, address) in brokers {
                 group.addTask {
-                    let condition = try? await self.condition(of: address)
-                    return condition?.lacksControllers == true ? id : nil
+                    let sign = await self.signOfLife(at: address)
+                    return (id, sign)
                 }
             }
-            var found: [Int32] = []
-            for await case let id? in group { found.append(id) }
-            return found.sorted()
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    private func signOfLife(at address: Address) async -> SignOfLife? {
+        do {
+            return try await condition(of: address).lacksControllers ? .cutOff : nil
+        } catch {
+            guard options.tls != nil, case .encryption(_, let reason) = error else { return nil }
+            return .failingTLS(reason: reason)
         }
     }
 

@@ -7,9 +7,9 @@ import Testing
 @Suite struct CertificateFindingTests {
     @Test func `a broker with a wrong certificate is not called away`() {
         let away = [1, 2].map { Finding(what: "\($0) away", advice: "", problem: .brokerAway($0)) }
-        let said = Finding.correcting(away, tlsProblems: [2: "expired"]).map(\.what)
+        let said = Finding.correcting(away, by: [2: .failingTLS(reason: "expired")]).map(\.what)
         #expect(said == ["Broker 2 is reached, but TLS with it fails: expired.", "1 away"])
-        let cutOff = Finding.correcting(away, cutOff: [2]).map(\.what)
+        let cutOff = Finding.correcting(away, by: [2: .cutOff]).map(\.what)
         #expect(cutOff == ["1 away", "Broker 2 runs, but is cut off from the cluster."])
     }
 

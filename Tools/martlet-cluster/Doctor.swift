@@ -49,11 +49,8 @@ struct Doctor: ToolCommand {
             let all = Finding.all(report) + ofGroups + ending
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
-            async let problems = client.tlsProblems(of: addresses)
-            let cutOff = await client.cutOffBrokers(among: addresses)
-            let corrected = Finding.correcting(all, cutOff: cutOff)
-            let findings = Finding.correcting(corrected, tlsProblems: await problems)
-            return (report, findings)
+            let signs = await client.signsOfLife(of: addresses)
+            return (report, Finding.correcting(all, by: signs))
         }
         var findings = found
         if findings.contains(where: { $0.problem != nil }) {

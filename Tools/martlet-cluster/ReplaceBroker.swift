@@ -58,7 +58,7 @@ struct ReplaceBroker: ToolCommand {
     /// Once it is replaced its address is forgotten, and no recovery could find out either.
     private func requireSilent(_ client: ClusterClient) async throws {
         let address = await client.brokerAddresses().filter { $0.key == id }
-        guard await client.cutOffBrokers(among: address).isEmpty else {
+        guard await client.signsOfLife(of: address)[id] != .cutOff else {
             throw ToolFailure(
                 .refused,
                 "broker \(id) runs, but is cut off from the controllers; nothing was changed",

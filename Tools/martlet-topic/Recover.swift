@@ -163,7 +163,8 @@ struct Recover: ToolCommand {
         }
         // The controllers cannot tell a broker that is cut off from one that is lost.
         let addresses = await client.brokerAddresses().filter { silent.contains($0.key) }
-        if let running = await client.cutOffBrokers(among: addresses).first {
+        let signs = await client.signsOfLife(of: addresses)
+        if let running = signs.filter({ $0.value == .cutOff }).keys.min() {
             throw ToolFailure(
                 .refused,
                 "broker \(running) runs, but is cut off from the controllers; nothing was changed",

@@ -1,28 +1,9 @@
-import JournalHistory
 public import KafkaClient
 import Wording
 
 extension Finding {
     /// As for `martlet cert status` and the journal.
     private static let warningDays: Int64 = 30
-
-    /// Says first which brokers only seem to be away, so that nobody gives their data up.
-    ///
-    /// - Parameter tlsProblems: why no TLS comes about, by broker.
-    public static func correcting(_ all: [Finding], tlsProblems: [Int32: String]) -> [Finding] {
-        let running = tlsProblems.sorted { $0.key < $1.key }.map { broker, reason in
-            Finding(
-                what: "Broker \(broker) is reached, but TLS with it fails: \(reason).",
-                advice: "Look at its certificates (martlet cert status), install right ones and "
-                    + "reload it. Until then its copies count as missing, and partitions that it "
-                    + "leads as without a leader: do not recover them, and do not replace it."
-            )
-        }
-        let others = all.filter { finding in
-            !tlsProblems.keys.contains { finding.problem == .brokerAway($0) }
-        }
-        return running + others
-    }
 
     /// Names the certificate that ends next, if that is soon.
     ///

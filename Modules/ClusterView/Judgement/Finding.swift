@@ -1,5 +1,5 @@
 public import JournalHistory
-import KafkaClient
+public import KafkaClient
 import Metadata
 import Model
 import Wording
@@ -26,20 +26,34 @@ public struct Finding: Encodable, Equatable, Sendable {
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
     }
 
-    /// Says of brokers that only the cluster misses that they run.
-    public static func correcting(_ all: [Finding], cutOff: [Int32]) -> [Finding] {
-        all.map { finding in
-            guard case .brokerAway(let broker)? = finding.problem, cutOff.contains(broker) else {
-                return finding
+    /// Says which brokers only seem to be away, so that nobody gives their data up.
+    ///
+    /// Failures of TLS come first: they may be the cause of all other findings.
+    public static func correcting(_ all: [Finding], by signs: [Int32: SignOfLife]) -> [Finding] {
+        var (first, rest) = ([Finding](), all)
+        for (broker, sign) in signs.sorted(by: { $0.key < $1.key }) {
+            guard let place = rest.firstIndex(where: { $0.problem == .brokerAway(broker) })
+            else { continue }
+            switch sign {
+            case .cutOff:
+                rest[place].what = "Broker \(broker) runs, but is cut off from the cluster."
+                rest[place].advice = """
+                    journalctl -u brokerd there says why. Look at the network and the \
+                    certificates between it and the other daemons. Do not replace it, and do not \
+                    recover its partitions.
+                    """
+            case .failingTLS(let reason):
+                let what = "Broker \(broker) is reached, but TLS with it fails: \(reason)."
+                let advice = """
+                    Look at its certificates (martlet cert status), install right ones and reload \
+                    it. Until then its copies count as missing, and partitions that it leads as \
+                    without a leader: do not recover them, and do not replace it.
+                    """
+                rest.remove(at: place)
+                first.append(Finding(what: what, advice: advice))
             }
-            return Finding(
-                what: "Broker \(broker) runs, but is cut off from the cluster.",
-                advice: "journalctl -u brokerd there says why. Look at the network and the "
-                    + "certificates between it and the other daemons. Do not replace it, and do "
-                    + "not recover its partitions.",
-                problem: finding.problem
-            )
         }
+        return first + rest
     }
 
     /// What daemons say in their own words.
