@@ -85,7 +85,7 @@ actor Sessions {
         guard let token, let session = sessions[Self.key(token)] else {
             throw PageFailure(401, "log in first")
         }
-        // Brokers leave connections open after a new password, so they would not tell.
+        // A new password closes no connection to a broker, so the change is looked for here.
         guard try await stored(for: session.visitor.login) == session.stored else {
             end(session.visitor)
             throw PageFailure(401, "the password has changed, or the user is gone: log in again")
@@ -140,7 +140,7 @@ actor Sessions {
         guard attempts.begin(from: address, at: .now) else {
             throw PageFailure(429, "too many logins have failed: wait for a minute")
         }
-        // Before the login, so that a change during it is not taken for what was checked.
+        // Read before the login, so that a password that is set meanwhile ends this session, too.
         let before: [ScramCredential]
         do { before = try await stored(for: logins[0].0) } catch {
             attempts.forgive(address)

@@ -10,7 +10,7 @@ extension ClassicGroup {
     ) -> [ClassicGroupAction] {
         if let error = refusal(of: request) {
             refuse(request, ticket, error)
-            // By joining again the members say what they offer, before this client asks again.
+            // A rebalance makes the members name all their protocols, for this client's next try.
             if error == .coordinatorLoadInProgress, state == .stable { prepareRebalance(now) }
         } else if request.memberID.isEmpty {
             joinWithoutID(request, ticket, now)
@@ -71,7 +71,9 @@ extension ClassicGroup {
         return bytes <= settings.groupBytesMax
     }
 
-    /// Why a client's protocols do not fit; it is to ask again if that is not known yet.
+    /// Why a client's protocols do not fit those of the members; nil if they do.
+    ///
+    /// While that depends on members that `mayOfferMore`, the error makes the client try again.
     private func refusal(ofProtocolsIn request: JoinRequest) -> KafkaError? {
         guard !request.protocolType.isEmpty, members.isEmpty || request.protocolType == protocolType
         else { return .inconsistentGroupProtocol }

@@ -23,7 +23,7 @@ struct ClassicGroupMember: Equatable, Sendable {
     var rebalanceTimeout: TimeAmount
     /// In the member's order of preference.
     var protocols: [MemberProtocol]
-    /// Whether `protocols` is from the group's record, which has only the one in use.
+    /// Whether `protocols` may lack some: it was loaded, and only the protocol in use is stored.
     var mayOfferMore = false
     var assignment: [UInt8] = []
     /// The parked JoinGroup.

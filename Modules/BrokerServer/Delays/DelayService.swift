@@ -70,7 +70,7 @@ final class DelayService {
     private var nextWaitingLine: [HeldMessage.Kind: Int64] = [:]
 
     private static let bytesUnderWayMax = 16 << 20
-    /// Between two looks for room: nobody tells when a reservation ends.
+    /// How often waiting readers look for room; the end of a reservation wakes nobody.
     private static let roomPause = TimeAmount.milliseconds(4)
     private static let askedMax = 4
 

@@ -20,7 +20,7 @@ final class DueMessageWriter {
     private var queue = DueQueue()
     private var timer: (time: Int64, task: Scheduled<Void>)?
     private var isReading = false
-    /// Whether it stands in the service's line; it has no timer then.
+    /// Whether it waits for its turn (`DelayService.waitToRead`); it has no timer then.
     private var isWaitingToRead = false
     /// Batches that are read or on their way.
     private var underWay = 0

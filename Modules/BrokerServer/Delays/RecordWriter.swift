@@ -28,7 +28,7 @@ final class RecordWriter {
     /// Each call is a connection, and every share group of every partition may want one at once.
     private let turns: WorkTurns
 
-    /// How many calls to one broker are under way.
+    /// How many calls to one broker may be under way.
     static let callsMax = 8
 
     init(_ broker: Broker) {

@@ -294,7 +294,7 @@ extension PendingFetch {
         }
     }
 
-    /// Sends the client to the new leader; it would else wait here until its request times out.
+    /// Sends the client to the new leader; otherwise it would wait here until it times out.
     private func leaveRead(_ place: Int, room: Int) {
         hasLeftRead = true
         items[place].error = .notLeaderOrFollower

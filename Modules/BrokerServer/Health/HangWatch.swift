@@ -2,6 +2,9 @@ import RaftLog
 
 /// Notices that reads or writes in a data directory do not return.
 ///
+/// The wait in a queue counts, too, so this also finds a disk that is only overloaded. `StuckWatch`
+/// finds only a single job that does not end.
+///
 /// It counts looks and not time, so a process that was paused finds no fault with its disk.
 struct HangWatch {
     /// Work hangs if it has not ended after so many looks, of which there is one in a second.

@@ -70,7 +70,7 @@ final class HealthMonitor {
 
     /// Takes the troubles as they are now; the first shard tells which began and which ended.
     private func takeTroubles() {
-        // Here and not every ten seconds, or the broker would begin as a healthy one.
+        // Not in `lookForTroubles`: until that first runs, the broker would seem healthy.
         if let lost = shard.table.all.first(where: { $0.replica?.hasLostState == true }) {
             shard.shared.limits.troubles.note(.lostState(topic: lost.topic, partition: lost.id))
         }

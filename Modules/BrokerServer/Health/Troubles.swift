@@ -169,7 +169,7 @@ final class Troubles: Sendable {
 }
 
 extension Shard {
-    /// Notes reads that hang; once a second.
+    /// Notes reads that take too long, if only by waiting for their turn; once a second.
     func lookAtReaders() {
         guard others.number == 0 else { return }
         for directory in manager.directories {
@@ -180,8 +180,7 @@ extension Shard {
         }
     }
 
-    /// Sends leaderships and consumers away from directories in which one read does not end; once
-    /// a second.
+    /// Hands over the partitions of a directory in which one read is stuck; once a second.
     ///
     /// A long queue of reads is no reason for that: it would only move to the next leader.
     func leaveStuckReaders(jobs: (LogDirectory) -> [UInt64?] = { $0.runningReads }) {

@@ -64,7 +64,7 @@ public final class Partition {
     var preferredLeader: NodeID?
     /// Fetches that wait for this partition; owned by `FetchPurgatory`.
     var waitingFetches: [ObjectIdentifier: ParkedFetch] = [:]
-    /// What refuses each fetch that waits for a read from disk, which it began at the leader.
+    /// Fetches that began to read from disk while this copy led; calling one refuses it.
     var readingFetches: [ObjectIdentifier: () -> Void] = [:]
     /// Whether the purgatory looks at this partition at the end of the turn.
     var isInPurgatoryQueue = false

@@ -98,7 +98,7 @@ final class PendingShareFetch: WaitingFetch {
                 return visit(stop + 1)
             }
             // The next fetch begins with another shard, and within this one with another partition.
-            // Not behind the last one with records: a batch before it may not have fitted.
+            // Only the first with records has had its turn: a later batch may not have fitted.
             exchange.session.putLast(sources.map(\.place), after: first.place)
             finish()
         }

@@ -79,7 +79,7 @@ public struct BrokerSummary: Encodable, Equatable, Sendable {
     public var replicasComing = 0
     /// How many replicas are on their way from it.
     public var replicasGoing = 0
-    /// What is wrong with its disks or data.
+    /// What is wrong with it, such as its disks or data; one that is not up may have some, too.
     public var remarks: [String] = []
     /// What it does now.
     public var rates: Rates?
