@@ -16,7 +16,8 @@ struct RecoverControllers: ToolCommand {
             Every broker keeps a copy of the metadata. Run this on the machine of the new \
             controller, as root, while controllerd is stopped. Name brokers' data directories, or \
             folders with copies of their metadata.journal and broker.json: the newest is taken, so \
-            bring those of all brokers. Shows what it will do and asks; then start controllerd. \
+            those of all brokers are needed, unless --without-broker names them. \
+            Shows what it will do and asks; then start controllerd. \
             Stop all other controllers first, and move their data directories away, also of one \
             that still has its data; add-controller adds them afterwards. While a majority of the \
             controllers still has its data, use replace-controller instead.

@@ -13,7 +13,8 @@ struct ReplaceBroker: ToolCommand {
             nobody inherits a number by mistake. Run it, then start brokerd on the new machine \
             within ten minutes: its copies are filled from the others. Until then, martlet cluster \
             status names the broker as one that may be replaced. The command waits for the new \
-            broker, so start that from another terminal, or use --no-wait.
+            broker, so start that from another terminal, or use --no-wait. It is refused while \
+            the old broker is known to run.
             """
     )
 

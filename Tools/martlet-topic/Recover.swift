@@ -12,7 +12,8 @@ struct Recover: ToolCommand {
             Such a partition has no leader, and never will have one: what is left is no majority. \
             Shows what each copy holds and what may be missing, asks, and lets the best copy that \
             is left go on alone. The others are replaced, and what they hold is deleted should \
-            they come back: never use this while a broker is only away. Of a topic without a \
+            they come back: never use this while a broker is only away. It is refused while the \
+            broker of a copy that does not answer is known to run. Of a topic without a \
             number, the partitions without a leader are meant.
 
             Consumer groups that have read beyond the best copy are set back to its end. For one \
