@@ -1,4 +1,3 @@
-import Disk
 public import Model
 import NIOCore
 import Raft
@@ -37,14 +36,8 @@ extension LogDirectory {
     ) {
         let last = parts.map(\.index).max() ?? 0
         let isEnough = { @Sendable (view: GroupView) in view.written.index >= last }
-        // Thousands of scattered stretches take long on a disk that is only slow.
-        let thread = writer.reader(of: group)
-        let check = { @Sendable (bytes: [UInt8]) -> Bool in
-            thread.noteProgress()
-            return isWhole(bytes)
-        }
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) in
-            try reader.parts(parts, isWhole: check)
+            try reader.parts(parts, isWhole: isWhole)
         }
         read(group, until: isEnough, body) { result in
             switch result {

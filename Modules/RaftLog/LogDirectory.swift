@@ -384,7 +384,8 @@ extension LogDirectory {
         _ body: @escaping @Sendable (SegmentReader) throws(RaftLogError) -> Value,
         completion: @escaping @Sendable (Result<Value, RaftLogError>) -> Void
     ) {
-        let reader = segments(store)
+        var reader = segments(store)
+        reader.thread = executor
         do throws(RaftLogError) {
             completion(.success(try body(reader)))
             store.sequentialReads.readAhead()

@@ -49,7 +49,8 @@ extension SegmentReader {
         SegmentReader(
             view: view,
             files: FileCache(files: files, countMax: 4),
-            takesMissingForDamage: takesMissingForDamage
+            takesMissingForDamage: takesMissingForDamage,
+            thread: thread
         )
     }
 }

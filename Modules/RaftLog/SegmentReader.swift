@@ -16,6 +16,8 @@ struct SegmentReader {
     ///
     /// If not, it may have been removed since the view was taken.
     var takesMissingForDamage = false
+    /// Is told of each use of a file: a job of many reads takes long on a disk that is only slow.
+    var thread: (any DiskExecutor)?
 
     /// How many rows are read at once.
     static let rowsAtOnce = 512
@@ -25,15 +27,20 @@ struct SegmentReader {
         var path: String
         var key: FileCache.Key
         var files: FileCache
+        var thread: (any DiskExecutor)?
 
-        func open() throws(DiskError) -> any OpenFile { try files.file(path, key) }
+        func open() throws(DiskError) -> any OpenFile {
+            thread?.noteProgress()
+            return try files.file(path, key)
+        }
     }
 
     func source(_ span: GroupView.Span, _ ending: String) -> Source {
         Source(
             path: SegmentPath.of(view.directory, span.first, ending),
             key: FileCache.Key(segment: span.id, ending: ending),
-            files: files
+            files: files,
+            thread: thread
         )
     }
 

@@ -32,6 +32,22 @@ import Testing
         return try #require(done.value).get()
     }
 
+    @Test func `a job of many reads does not look like one that hangs`() throws {
+        let harness = try Harness(hasReaders: true)
+        try harness.fillKeyed(segments: 2, harness.create(1001))
+        let thread = ThreadExecutor(name: "reader")
+        let read = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Bool in
+            let before = thread.runningJob
+            _ = try reader.row(at: 1)
+            return thread.runningJob != before
+        }
+        let moved = Box<Result<Bool, RaftLogError>>()
+        let isEnough = { @Sendable (_: GroupView) in true }
+        harness.directory.read(1001, on: thread, until: isEnough, read) { moved.set($0) }
+        thread.stop()
+        #expect(try moved.value?.get() == true)
+    }
+
     @Test func `files of forgotten records stay until nobody reads them`() throws {
         let harness = try Harness(hasReaders: true)
         let log = try harness.create(1001)
