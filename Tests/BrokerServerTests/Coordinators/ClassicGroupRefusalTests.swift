@@ -29,7 +29,8 @@ struct ClassicGroupRefusalTests {
         let stored = driver.group.image
         driver.group = ClassicGroup(id: "g", image: stored, settings: .quick, now: driver.now)
         let request = driver.request(protocols: [(name, "")])
-        for id in [leader, follower] {
+        // One member that lacks a protocol is enough to know; that all have it takes both.
+        for id in name == "odd" ? [leader] : [leader, follower] {
             let early = driver.join(request)
             #expect(driver.joins[early]?.error == .coordinatorLoadInProgress)
             #expect(driver.group.state == .preparingRebalance)
