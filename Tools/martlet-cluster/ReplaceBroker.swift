@@ -32,7 +32,8 @@ struct ReplaceBroker: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
-            try await requireSilent(client)
+            // Afterwards its address is forgotten, and a recovery could not find out that it runs.
+            try await client.requireNoSignOfLife(of: [id])
             try await client.releaseBroker(id)
             print("broker \(id) may be started elsewhere now, with an empty data directory")
             guard wait else { return }
@@ -49,23 +50,6 @@ struct ReplaceBroker: ToolCommand {
                 advice: """
                     martlet cluster status says whether its number is still free. If not, run this \
                     again, then start brokerd on the new machine.
-                    """
-            )
-        }
-    }
-
-    /// The controllers cannot tell a broker that is cut off from one that is lost.
-    ///
-    /// Once it is replaced its address is forgotten, and no recovery could find out either.
-    private func requireSilent(_ client: ClusterClient) async throws {
-        let address = await client.brokerAddresses().filter { $0.key == id }
-        guard await client.signsOfLife(of: address)[id] != .cutOff else {
-            throw ToolFailure(
-                .refused,
-                "broker \(id) runs, but is cut off from the controllers; nothing was changed",
-                advice: """
-                    It may have records that no other broker has. See martlet cluster doctor. To \
-                    replace it all the same, stop it first, with its socket units if it has any.
                     """
             )
         }

@@ -162,16 +162,7 @@ struct Recover: ToolCommand {
             silent.formUnion(copies.filter { $0.end == nil && $0.refusal == nil }.map(\.broker))
             ends.append(show(partition, copies, committed: committed, brokers))
         }
-        // The controllers cannot tell a broker that is cut off from one that is lost.
-        let addresses = await client.brokerAddresses().filter { silent.contains($0.key) }
-        let signs = await client.signsOfLife(of: addresses)
-        if let running = signs.filter({ $0.value == .cutOff }).keys.min() {
-            throw ToolFailure(
-                .refused,
-                "broker \(running) runs, but is cut off from the controllers; nothing was changed",
-                advice: "Its copy may be whole. Mend the network or the certificates between them."
-            )
-        }
+        try await client.requireNoSignOfLife(of: silent)
         return ends
     }
 
