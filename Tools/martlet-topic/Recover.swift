@@ -109,18 +109,26 @@ struct Recover: ToolCommand {
         _ partitions: [PartitionName],
         _ client: ClusterClient,
         afterEach: (PartitionName) async -> Void = { _ in }
-    ) async throws -> [KafkaClientError] {
-        guard !partitions.isEmpty else { return [] }
-        let failures = try await client.recover(partitions)
-        for failure in failures {
-            Terminal.say("martlet topic: cannot recover '\(failure.partition)'")
+    ) async throws -> [any Error] {
+        var failures: [any Error] = []
+        // One at a time: a machine that is off costs seconds for each partition, so a request for
+        // several would time out while it is being carried out.
+        for partition in partitions {
+            if let failure = try await client.recover([partition]).first {
+                Terminal.say("martlet topic: cannot recover '\(partition)'")
+                failures.append(failure.error)
+                continue
+            }
+            do {
+                try await follow(partition, client)
+                await afterEach(partition)
+            } catch let failure as ToolFailure {
+                // The others need not stay down because this one is slow.
+                Terminal.say("martlet topic: no longer waiting for '\(partition)'")
+                failures.append(failure)
+            }
         }
-        let failed = Set(failures.map(\.partition))
-        for partition in partitions where !failed.contains(partition) {
-            try await follow(partition, client)
-            await afterEach(partition)
-        }
-        return failures.map(\.error)
+        return failures
     }
 
     /// The partitions that are named, or those of a topic that have no leader; each of them once.
