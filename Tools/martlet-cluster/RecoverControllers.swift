@@ -140,7 +140,10 @@ struct RecoverControllers: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "\(error)",
-                    advice: "Name what data_directory says in a broker's settings; as root."
+                    advice: """
+                        Name what data_directory says in a broker's settings; as root. If that \
+                        broker has lost its disk, leave its folder out and use --without-broker.
+                        """
                 )
             }
         }
