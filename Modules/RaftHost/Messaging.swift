@@ -5,7 +5,7 @@ public import Raft
 public enum RaftLane: CaseIterable, Hashable, Sendable {
     /// Heartbeats, votes, answers, and fresh entries.
     case live
-    /// Old entries and snapshots.
+    /// Old entries and snapshots; also heartbeats and votes while the live one is congested.
     case catchUp
 }
 

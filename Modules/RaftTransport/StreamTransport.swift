@@ -123,17 +123,18 @@ public final class StreamTransport: RaftSender {
         on lane: RaftLane
     ) {
         let key = StreamKey(peer: message.to.owner, lane: lane)
-        queue(key) { $0.send(group, message, chain: chain) }
+        let isUrgent = lane == .live && message.isUrgent
+        queue(key, isUrgent: isUrgent) { $0.send(group, message, chain: chain) }
     }
 
     /// Queues a round of heartbeats for a daemon.
     public func send(_ round: HeartbeatRound, to owner: Int32) {
-        queue(StreamKey(peer: owner, lane: .live)) { $0.send(round) }
+        queue(StreamKey(peer: owner, lane: .live), isUrgent: true) { $0.send(round) }
     }
 
     /// Queues the answer to a daemon's round of heartbeats.
     public func send(_ answers: HeartbeatAnswers, to owner: Int32) {
-        queue(StreamKey(peer: owner, lane: .live)) { $0.send(answers) }
+        queue(StreamKey(peer: owner, lane: .live), isUrgent: true) { $0.send(answers) }
     }
 
     /// Says in every frame from now on whether this daemon's disk is full.
@@ -153,10 +154,14 @@ public final class StreamTransport: RaftSender {
         return sessions[owner]
     }
 
-    private func queue(_ key: StreamKey, _ send: (PeerStream) -> Void) {
+    private func queue(_ key: StreamKey, isUrgent: Bool, _ send: (PeerStream) -> Void) {
         eventLoop.preconditionInEventLoop()
         guard !isShutDown, key.peer != identity.id else { return }
-        let peer = stream(key)
+        var peer = stream(key)
+        if isUrgent, peer.isCongested {
+            let other = stream(StreamKey(peer: key.peer, lane: .catchUp))
+            if other.mayOvertake(peer) { peer = other }
+        }
         send(peer)
         if !peer.isUnflushed {
             peer.isUnflushed = true
@@ -234,6 +239,16 @@ public final class StreamTransport: RaftSender {
             let lost = transport.value.unreachable
             transport.value.unreachable = []
             for (group, node) in lost { transport.value.sink?.peerUnreachable(group, node) }
+        }
+    }
+}
+
+extension Message {
+    /// Whether a group loses its leader, or finds none, if this waits a second behind entries.
+    fileprivate var isUrgent: Bool {
+        switch type {
+        case .heartbeat, .heartbeatResponse, .preVote, .preVoteResponse, .vote, .voteResponse: true
+        default: false
         }
     }
 }

@@ -10,6 +10,10 @@ public struct TransportOptions: Sendable {
     public var catchUpBytesMax = 16 << 20
     /// How many of them while its stream is being opened; 4 MiB.
     public var connectingBytesMax = 4 << 20
+    /// With so many bytes that the kernel has not taken, a stream is congested; 1 MiB.
+    public var congestionBytes = 1 << 20
+    /// How long it counts as congested after that; 10 s.
+    public var congestionTime: TimeAmount = .seconds(10)
     /// How long opening a stream may take; 3 s.
     public var openTimeout: Duration = .seconds(3)
     /// The pause after the first failure to open a stream; it doubles with each further one.

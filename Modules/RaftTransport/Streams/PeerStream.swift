@@ -30,6 +30,8 @@ final class PeerStream {
     private var writer: FrameWriter
     /// The bytes that the channel held when it was last asked.
     private var channelBytes = 0
+    /// Until when the stream counts as congested; nil if it does not.
+    private var congestedUntil: NIODeadline?
     private var pause: TimeAmount
     private var openedAt = NIODeadline.uptimeNanoseconds(0)
     /// Where snapshots were sent on this stream: if it is lost, their senders must be told, since
@@ -52,6 +54,22 @@ final class PeerStream {
     func countQueuedBytes() -> Int {
         if case .open(let channel) = state { countChannelBytes(channel) }
         return queuedBytes
+    }
+
+    /// Whether the network has lately taken much less than was sent.
+    ///
+    /// It holds for a while, since the kernel still has megabytes when nothing waits here any more.
+    var isCongested: Bool {
+        if let end = congestedUntil, end < .now() { congestedUntil = nil }
+        return congestedUntil != nil
+    }
+
+    /// Whether it is open and has no more waiting than another stream; opens it if there is none.
+    func mayOvertake(_ other: PeerStream) -> Bool {
+        if case .idle = state { open() }
+        guard case .open(let channel) = state else { return false }
+        if channelBytes > 0 { countChannelBytes(channel) }
+        return channelBytes <= other.channelBytes
     }
 
     func send(_ group: RaftGroupID, _ message: Message, chain: UInt64?) {
@@ -134,6 +152,9 @@ final class PeerStream {
     private func countChannelBytes(_ channel: any Channel) {
         let bytes = try? channel.syncOptions?.getOption(.bufferedWritableBytes)
         channelBytes = bytes ?? 0
+        if channelBytes >= transport.options.congestionBytes {
+            congestedUntil = .now() + transport.options.congestionTime
+        }
     }
 }
 
@@ -227,7 +248,7 @@ extension PeerStream {
         metrics.lose(.notConnected, writer.messages)
         for (group, message) in snapshots { transport.reportLoss(group, of: message) }
         snapshots = [:]
-        channelBytes = 0
+        (channelBytes, congestedUntil) = (0, nil)
         startPause()
     }
 

@@ -1,0 +1,175 @@
+import InterBrokerProtocol
+import Model
+import NIOCore
+import NIOPosix
+import Raft
+import RaftHost
+import RaftLog
+import Synchronization
+import Testing
+
+@testable import RaftTransport
+
+/// Streams that take less than is sent.
+@Suite struct CongestionTests {
+    @Test func `a receiver that does not read bounds the sender's memory`() async throws {
+        let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .childChannelOption(.autoRead, value: false)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(SilentAfterHello())
+                }
+            }
+            .bind(host: "127.0.0.1", port: 0).get()
+        let port = try #require(server.localAddress?.port)
+        let first = try await Node(1) { options in
+            options.queueBytesMax = 1 << 20
+            options.silenceMax = .seconds(60)
+        }
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        try await eventually("messages are dropped") {
+            try await first.on { parts in
+                let payload = try Messages.batchPayload(bytes: 200_000)
+                for index in 0..<10 {
+                    var message = Messages.append([payload], index: LogIndex(UInt64(index)))
+                    (message.from, message.to) = (from, to)
+                    parts.transport.send(1001, message, chain: nil, on: .live)
+                }
+                parts.transport.flush()
+                #expect(parts.transport.queuedBytes(of: 2) <= 1 << 20 + 220_000)
+                return parts.sink.events.contains(.unreachable(1001, to))
+                    && parts.transport.queuedBytes(of: 2) > 800_000
+            }
+        }
+        try await first.stop()
+        try await server.close()
+    }
+
+    @Test func `what waits on the lane for catching up holds up nothing else`() async throws {
+        let (server, live) = try await Self.server(reading: .live)
+        let first = try await Node(1) { options in
+            options.queueBytesMax = 8 << 20
+            options.catchUpBytesMax = 1 << 20
+            options.silenceMax = .seconds(60)
+        }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        #expect(try await first.on { $0.transport.takesCatchUp(to: 2) })
+        try await eventually("the lane for catching up is full") {
+            try await first.on { parts in
+                let payload = try Messages.batchPayload(bytes: 200_000)
+                var message = Messages.append([payload], index: 1)
+                (message.from, message.to) = (from, to)
+                parts.transport.send(1001, message, chain: nil, on: .catchUp)
+                parts.transport.flush()
+                return !parts.transport.takesCatchUp(to: 2)
+                    && parts.sink.events.contains(.unreachable(1001, to))
+            }
+        }
+        let before = live.count
+        try await first.on { parts in
+            let beat = Message(type: .heartbeat, to: to, from: from, term: 1)
+            parts.transport.send(1001, beat, chain: nil, on: .live)
+            parts.transport.flush()
+        }
+        try await eventually("the heartbeat has arrived") {
+            live.count > before
+        }
+        #expect(try await first.on { $0.transport.queuedBytes(of: 2) } == 0)
+        try await first.stop()
+        try await server.close()
+    }
+
+    @Test func `heartbeats and votes pass the entries that wait for a slow network`() async throws {
+        let (server, passed) = try await Self.server(reading: .catchUp)
+        let first = try await Node(1) { options in
+            options.silenceMax = .seconds(600)
+            options.congestionTime = .seconds(600)
+        }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        try await eventually("a round of heartbeats has passed") {
+            try await first.on { parts in
+                var message = Messages.append([try Messages.batchPayload(bytes: 200_000)], index: 1)
+                (message.from, message.to) = (from, to)
+                parts.transport.send(1001, message, chain: nil, on: .live)
+                parts.transport.send(HeartbeatRound(number: 1, beats: []), to: 2)
+                parts.transport.flush()
+            }
+            return passed.count > 0
+        }
+        // An append must stay behind the others, even an empty one: it would be rejected.
+        for type in [MessageType.heartbeat, .heartbeatResponse, .preVote, .vote, .append] {
+            let passes = try await first.on { parts in
+                let message = Message(type: type, to: to, from: from, term: 1)
+                parts.transport.send(1001, message, chain: nil, on: .live)
+                defer { parts.transport.flush() }
+                return parts.transport.queuedBytes(of: 2, on: .catchUp) > 0
+            }
+            #expect(passes == (type != .append), "\(type)")
+        }
+        try await first.stop()
+        try await server.close()
+    }
+
+    /// A peer that counts the bytes of one lane, and reads nothing of the other one.
+    private static func server(reading lane: RaftLane) async throws -> (any Channel, ByteCounter) {
+        let counter = ByteCounter()
+        let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .childChannelOption(.autoRead, value: false)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(
+                        SilentAfterHello(reading: lane) { counter.add($0) }
+                    )
+                }
+            }
+            .bind(host: "127.0.0.1", port: 0).get()
+        return (server, counter)
+    }
+}
+
+/// Counts what arrives, on whatever thread.
+private final class ByteCounter: Sendable {
+    private let bytes = Atomic(0)
+
+    var count: Int { bytes.load(ordering: .relaxed) }
+
+    func add(_ count: Int) { bytes.wrappingAdd(count, ordering: .relaxed) }
+}
+
+/// Answers the first request like a listener and reads nothing afterwards, unless it is for the
+/// given lane and somebody counts its bytes.
+private final class SilentAfterHello: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+    private let lane: RaftLane
+    private let count: ((Int) -> Void)?
+    private var isOpen = false
+
+    init(reading lane: RaftLane = .live, count: ((Int) -> Void)? = nil) {
+        self.lane = lane
+        self.count = count
+    }
+
+    func channelActive(context: ChannelHandlerContext) { context.read() }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let bytes = unwrapInboundIn(data)
+        if isOpen {
+            count?(bytes.readableBytes)
+            return context.read()
+        }
+        isOpen = true
+        let json =
+            #"{"success":true,"session":"00000000-0000-0001-0000-000000000001"}"#
+        var answer = ByteBuffer(integer: Int32(json.utf8.count))
+        answer.writeString(json)
+        context.writeAndFlush(wrapOutboundOut(answer), promise: nil)
+        let isRead = String(buffer: bytes).contains(#""lane":"\#(lane.name.rawValue)""#)
+        if count != nil, isRead { context.read() }
+    }
+}
