@@ -44,6 +44,7 @@ final class Sink: RaftMessageSink {
     var count = 0
     var bytes = 0
     var events: [Event] = []
+    var isDiskFull: [Int32: Bool] = [:]
     var keeps = true
 
     func receive(_ messages: [ReceivedMessage]) {
@@ -63,6 +64,7 @@ final class Sink: RaftMessageSink {
         self.answers[owner, default: []].append(answers)
     }
 
+    func peerDisk(_ owner: Int32, isFull: Bool) { isDiskFull[owner] = isFull }
     func peerConnected(_ owner: Int32) { events.append(.connected(owner)) }
     func peerDisconnected(_ owner: Int32) { events.append(.disconnected(owner)) }
     func peerUnreachable(_ group: RaftGroupID, _ node: NodeID) {

@@ -289,6 +289,22 @@ import Testing
         for node in [first, newer, second] { try await node.stop() }
     }
 
+    @Test func `a disk with room again does not stay full by the other lane's word`() async throws {
+        let (first, second) = try await pair()
+        let beat = Message(type: .heartbeat, to: second.node(), from: first.node(), term: 1)
+        let frames = [(RaftLane.live, false), (.catchUp, true), (.live, false), (.live, true)]
+        for (sent, (lane, isFull)) in frames.enumerated() {
+            try await first.on { parts in
+                parts.transport.tellPeers(isDiskFull: isFull)
+                parts.transport.send(1001, beat, chain: nil, on: lane)
+                parts.transport.flush()
+            }
+            try await eventually("it arrived") { try await second.on { $0.sink.count } > sent }
+            if lane == .live { #expect(try await second.on { $0.sink.isDiskFull[1] } == isFull) }
+        }
+        for node in [first, second] { try await node.stop() }
+    }
+
     @Test func `a snapshot of many frames arrives whole`() async throws {
         let (first, second) = try await pair()
         let (from, to) = (first.node(), second.node())

@@ -72,7 +72,8 @@ final class IncomingStream: ChannelInboundHandler {
         if contents.dropped > 0 { metrics.lose(.unacceptable, contents.dropped) }
         metrics.received.increment(by: contents.count)
         guard let sink = transport.sink else { return }
-        if notes != frames.notes {
+        // The other stream may fall silent at any time, and would never take its last word back.
+        if key.lane == .live, notes != frames.notes {
             notes = frames.notes
             sink.peerDisk(key.peer, isFull: frames.notes & StreamFrame.diskIsFull != 0)
         }
