@@ -82,14 +82,16 @@ extension ClusterTests {
                 }
                 #expect(numbers.last == 31_999)
                 #expect(numbers == Array((numbers.first ?? 0)..<32_000), "a gap")
-                #expect(numbers.count >= 4_000, "\(numbers.count)")
+                // The limit counts headers, too: 9 bytes for a record, and 61 for its batch.
+                let least = 4_000_000 / (999 + 9 + 61)
+                #expect(numbers.count >= least, "\(numbers.count)")
                 // Every daemon begins with its saved states.
                 cluster.killAll()
                 for server in cluster.servers { try server.start() }
                 for server in cluster.servers { try await server.waitUntilReady() }
                 _ = try await cluster.partitionsInSync("bounded")
                 let again = try await read("bounded", cluster)
-                #expect(again.last == 31_999 && again.count >= 4_000, "\(again.count)")
+                #expect(again.last == 31_999 && again.count >= least, "\(again.count)")
             }
         }
     }
