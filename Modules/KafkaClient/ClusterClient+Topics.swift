@@ -1,7 +1,6 @@
 import KafkaProtocol
 import Model
 import NIOCore
-import Synchronization
 
 // Topics, settings and what the cluster looks like.
 extension ClusterClient {
@@ -50,16 +49,14 @@ extension ClusterClient {
         request.timeoutMs = Int32(clamping: options.requestTimeout.nanoseconds / 1_500_000)
         request.validateOnly = validateOnly
         request.topics = topics.map(CreateTopicsRequest.CreatableTopic.init)
-        let tries = Mutex(0)
-        let response: CreateTopicsResponse = try await atController(
+        let answer: ControllerAnswer<CreateTopicsResponse> = try await askController(
             .createTopics,
             request,
-            codes: { $0.topics.map(\.errorCode) },
-            onSend: { tries.withLock { $0 += 1 } }
+            codes: { $0.topics.map(\.errorCode) }
         )
-        let own = tries.withLock { $0 } > 1 && !validateOnly ? missing : []
+        let own = answer.isRepeated && !validateOnly ? missing : []
         let exists = KafkaError.topicAlreadyExists.rawValue
-        return response.topics.map {
+        return answer.response.topics.map {
             let code = $0.errorCode == exists && own.contains($0.name) ? 0 : $0.errorCode
             return TopicOutcome(
                 name: $0.name,
@@ -89,16 +86,14 @@ extension ClusterClient {
             topic.name = $0
             return topic
         }
-        let tries = Mutex(0)
-        let response: DeleteTopicsResponse = try await atController(
+        let answer: ControllerAnswer<DeleteTopicsResponse> = try await askController(
             .deleteTopics,
             request,
-            codes: { $0.responses.map(\.errorCode) },
-            onSend: { tries.withLock { $0 += 1 } }
+            codes: { $0.responses.map(\.errorCode) }
         )
-        let own = tries.withLock { $0 } > 1 ? present : []
+        let own = answer.isRepeated ? present : []
         let unknown = KafkaError.unknownTopicOrPartition.rawValue
-        return response.responses.map {
+        return answer.response.responses.map {
             let code = $0.errorCode == unknown && own.contains($0.name ?? "") ? 0 : $0.errorCode
             return TopicOutcome(
                 name: $0.name ?? "",
@@ -187,14 +182,13 @@ extension ClusterClient {
             topic.assignments = nil
             return topic
         }
-        let tries = Mutex(0)
-        var response: CreatePartitionsResponse = try await atController(
+        let answer: ControllerAnswer<CreatePartitionsResponse> = try await askController(
             .createPartitions,
             request,
-            codes: { $0.results.map(\.errorCode) },
-            onSend: { tries.withLock { $0 += 1 } }
+            codes: { $0.results.map(\.errorCode) }
         )
-        let isRepeated = tries.withLock { $0 } > 1 && !validateOnly
+        var response = answer.response
+        let isRepeated = answer.isRepeated && !validateOnly
         for (place, result) in response.results.enumerated()
         where isRepeated && result.errorCode == KafkaError.invalidPartitions.rawValue {
             // An earlier try may have added them.
@@ -208,37 +202,6 @@ extension ClusterClient {
                 replicationFactor: -1,
                 error: KafkaClientError(code: $0.errorCode, message: $0.errorMessage)
             )
-        }
-    }
-
-    /// Asks the controller; tries again where all that is wrong is who the controller is.
-    func atController<Request: KafkaMessage, Response: KafkaMessage>(
-        _ api: ApiKey,
-        _ request: Request,
-        codes: @escaping @Sendable (Response) -> [Int16],
-        onSend: @escaping @Sendable () -> Void = {}
-    ) async throws(KafkaClientError) -> Response {
-        _ = try? await once { core, done in core.describe([], done) }
-        return try await retrying { core, done in
-            core.controllerConnection { result in
-                switch result {
-                case .failure(let error): done(.failure(error))
-                case .success(let connection):
-                    onSend()
-                    core.call(api, request, over: connection) {
-                        (result: Result<Response, KafkaClientError>) in
-                        done(
-                            result.flatMap { response in
-                                let wrong = KafkaError.notController.rawValue
-                                guard codes(response).contains(wrong) else {
-                                    return .success(response)
-                                }
-                                return .failure(.refused(.notController, message: nil))
-                            }
-                        )
-                    }
-                }
-            }
         }
     }
 

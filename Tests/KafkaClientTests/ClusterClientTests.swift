@@ -191,6 +191,19 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `partitions that an earlier try has added count as added`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.create("larger", partitions: 5)
+        await broker.with {
+            $0.mischief = { $0 == .createPartitions && $1 == 1 ? .doAndDrop : .none }
+        }
+        let twice = try await client.createPartitions(of: ["orders", "larger"], count: 3)
+        #expect(twice.map { $0.error == nil } == [true, false])
+        #expect(try await client.createPartitions(of: ["orders"], count: 3)[0].error != nil)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a broker that is away is told from a wrong address`() async throws {
         let (broker, client) = try await Self.setUp()
         await broker.with { $0.clusterBrokers = [0: Address(host: "off", port: 1)] }

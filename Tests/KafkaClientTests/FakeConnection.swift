@@ -119,6 +119,8 @@ final class FakeConnection: ChannelInboundHandler {
         case .createTopics:
             try create(read(CreateTopicsRequest.self), refusal)
                 .write(to: &writer, version: version)
+        case .createPartitions:
+            try enlarge(read(CreatePartitionsRequest.self)).write(to: &writer, version: version)
         case .deleteTopics:
             try delete(read(DeleteTopicsRequest.self), version)
                 .write(to: &writer, version: version)
@@ -389,46 +391,6 @@ final class FakeConnection: ChannelInboundHandler {
                 answers.partitions.append(answer)
             }
             response.topics.append(answers)
-        }
-        return response
-    }
-
-    // MARK: Topics
-
-    private func create(
-        _ request: CreateTopicsRequest,
-        _ refusal: KafkaError
-    ) -> CreateTopicsResponse {
-        var response = CreateTopicsResponse()
-        for topic in request.topics {
-            var answer = CreateTopicsResponse.CreatableTopicResult()
-            answer.name = topic.name
-            answer.numPartitions = topic.numPartitions
-            if refusal != .none {
-                answer.errorCode = refusal.rawValue
-            } else if state.topics[topic.name] != nil {
-                answer.errorCode = KafkaError.topicAlreadyExists.rawValue
-                answer.errorMessage = "it is there"
-            } else if !request.validateOnly {
-                state.topics[topic.name] = Array(
-                    repeating: FakeBroker.Partition(),
-                    count: Int(topic.numPartitions)
-                )
-            }
-            response.topics.append(answer)
-        }
-        return response
-    }
-
-    private func delete(_ request: DeleteTopicsRequest, _ version: Int16) -> DeleteTopicsResponse {
-        var response = DeleteTopicsResponse()
-        for name in version >= 6 ? request.topics.map({ $0.name ?? "" }) : request.topicNames {
-            var answer = DeleteTopicsResponse.DeletableTopicResult()
-            answer.name = name
-            if state.topics.removeValue(forKey: name) == nil {
-                answer.errorCode = KafkaError.unknownTopicOrPartition.rawValue
-            }
-            response.responses.append(answer)
         }
         return response
     }

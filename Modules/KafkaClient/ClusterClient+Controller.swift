@@ -1,0 +1,53 @@
+import KafkaProtocol
+import Model
+import Synchronization
+
+/// What the controller has answered to the last try of a request.
+struct ControllerAnswer<Response: KafkaMessage> {
+    var response: Response
+    /// Whether the request was sent more than once, so that an earlier try may have had its effect.
+    var isRepeated: Bool
+}
+
+extension ClusterClient {
+    /// Asks the controller; tries again where all that is wrong is who the controller is.
+    func atController<Request: KafkaMessage, Response: KafkaMessage>(
+        _ api: ApiKey,
+        _ request: Request,
+        codes: @escaping @Sendable (Response) -> [Int16]
+    ) async throws(KafkaClientError) -> Response {
+        try await askController(api, request, codes: codes).response
+    }
+
+    /// Like `atController`, for requests that fail when they are carried out a second time.
+    func askController<Request: KafkaMessage, Response: KafkaMessage>(
+        _ api: ApiKey,
+        _ request: Request,
+        codes: @escaping @Sendable (Response) -> [Int16]
+    ) async throws(KafkaClientError) -> ControllerAnswer<Response> {
+        _ = try? await once { core, done in core.describe([], done) }
+        let tries = Mutex(0)
+        let response: Response = try await retrying { core, done in
+            core.controllerConnection { result in
+                switch result {
+                case .failure(let error): done(.failure(error))
+                case .success(let connection):
+                    tries.withLock { $0 += 1 }
+                    core.call(api, request, over: connection) {
+                        (result: Result<Response, KafkaClientError>) in
+                        done(
+                            result.flatMap { response in
+                                let wrong = KafkaError.notController.rawValue
+                                guard codes(response).contains(wrong) else {
+                                    return .success(response)
+                                }
+                                return .failure(.refused(.notController, message: nil))
+                            }
+                        )
+                    }
+                }
+            }
+        }
+        return ControllerAnswer(response: response, isRepeated: tries.withLock { $0 } > 1)
+    }
+}

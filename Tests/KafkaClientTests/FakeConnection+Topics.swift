@@ -1,0 +1,58 @@
+import KafkaProtocol
+import Model
+
+extension FakeConnection {
+    func create(
+        _ request: CreateTopicsRequest,
+        _ refusal: KafkaError
+    ) -> CreateTopicsResponse {
+        var response = CreateTopicsResponse()
+        for topic in request.topics {
+            var answer = CreateTopicsResponse.CreatableTopicResult()
+            answer.name = topic.name
+            answer.numPartitions = topic.numPartitions
+            if refusal != .none {
+                answer.errorCode = refusal.rawValue
+            } else if state.topics[topic.name] != nil {
+                answer.errorCode = KafkaError.topicAlreadyExists.rawValue
+                answer.errorMessage = "it is there"
+            } else if !request.validateOnly {
+                state.topics[topic.name] = Array(
+                    repeating: FakeBroker.Partition(),
+                    count: Int(topic.numPartitions)
+                )
+            }
+            response.topics.append(answer)
+        }
+        return response
+    }
+
+    func delete(_ request: DeleteTopicsRequest, _ version: Int16) -> DeleteTopicsResponse {
+        var response = DeleteTopicsResponse()
+        for name in version >= 6 ? request.topics.map({ $0.name ?? "" }) : request.topicNames {
+            var answer = DeleteTopicsResponse.DeletableTopicResult()
+            answer.name = name
+            if state.topics.removeValue(forKey: name) == nil {
+                answer.errorCode = KafkaError.unknownTopicOrPartition.rawValue
+            }
+            response.responses.append(answer)
+        }
+        return response
+    }
+
+    func enlarge(_ request: CreatePartitionsRequest) -> CreatePartitionsResponse {
+        var response = CreatePartitionsResponse()
+        for topic in request.topics {
+            var answer = CreatePartitionsResponse.CreatePartitionsTopicResult()
+            answer.name = topic.name
+            let added = Int(topic.count) - (state.topics[topic.name]?.count ?? 0)
+            if added > 0 {
+                state.topics[topic.name]? += Array(repeating: FakeBroker.Partition(), count: added)
+            } else {
+                answer.errorCode = KafkaError.invalidPartitions.rawValue
+            }
+            response.results.append(answer)
+        }
+        return response
+    }
+}
