@@ -43,7 +43,7 @@ import Testing
             return []
         }
         lookUps.prepare(["b1", "192.0.2.2"])
-        while lookUps.known("b1").isEmpty { try await Task.sleep(for: .milliseconds(1)) }
+        try await eventually("the name is looked up") { !lookUps.known("b1").isEmpty }
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let found = lookUps.resolver(of: Address(host: "b1", port: 9192), on: loop).found
         #expect(try await found.get() == [SocketAddress(ipAddress: "192.0.2.1", port: 9192)])
