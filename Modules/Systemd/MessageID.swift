@@ -131,7 +131,7 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let transactionHangs = MessageID("cbcc754fb3824d789f7da9eed4ff7626")
     /// A transaction that was open for too long has ended.
     public static let transactionEnded = MessageID("90f0c1b4f30d4973b7a9769239fa4685")
-    /// A limit of a broker is reached, compaction fails, or a certificate has expired.
+    /// A broker needs attention, for example because a limit is reached or compaction fails.
     public static let troubleBegan = MessageID("0ae65f2897c84158b0ac5b2671ba67ff")
     /// An activator gets no messages from the brokers.
     public static let messagesNotRead = MessageID("1de9a0582df94e648e0cb5a0f6cff86b")
