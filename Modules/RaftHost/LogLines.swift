@@ -70,6 +70,20 @@ enum LogLines {
         )
     }
 
+    static func judgedLink(_ verdict: LinkWatch.Verdict, _ logger: Logger) {
+        switch verdict {
+        case .leaving:
+            logger.warning(
+                """
+                Handing leaderships over: the network link from here is full, and carries far \
+                less than a peer sends. See A SLOW NETWORK in martlet-operations(7)
+                """
+            )
+        case .waiting: break
+        case .sound: logger.notice("Taking leaderships again: the network link gets another try")
+        }
+    }
+
     static func leavesUnreadableLog(_ replica: Replica, for successor: NodeID, _ logger: Logger) {
         logger.warning(
             """

@@ -30,6 +30,9 @@ public protocol RaftSender: AnyObject {
     /// Says whether this daemon's disk is full, beside whatever is sent from now on.
     func tellPeers(isDiskFull: Bool)
 
+    /// The traffic with each daemon to which a live stream is open.
+    func traffic() -> [Int32: PeerTraffic]
+
     /// Sends what was queued in this turn of the event loop.
     func flush()
 }
@@ -37,6 +40,9 @@ public protocol RaftSender: AnyObject {
 extension RaftSender {
     /// Tells nobody.
     public func tellPeers(isDiskFull: Bool) {}
+
+    /// Knows of none.
+    public func traffic() -> [Int32: PeerTraffic] { [:] }
 }
 
 /// A Raft message as it arrived from another daemon.

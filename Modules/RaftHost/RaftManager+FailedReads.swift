@@ -113,13 +113,13 @@ extension RaftManager {
             replica.failedRead?.holdsUpReaders = false
             replica.failedRead?.nextHandover = ticks + FailedRead.pauseTicks
             // First, so that the successor does not hand it back.
-            tellOfFailedRead(replica)
+            declineToLead(replica)
             LogLines.leavesUnreadableLog(replica, for: successor, logger)
             transferLeadership(of: replica.id, to: successor)
         }
         guard ticks >= read.nextTry else { return }
         replica.failedRead?.nextTry = ticks + FailedRead.pauseTicks
-        if replica.failsToRead { tellOfFailedRead(replica) }
+        if replica.failsToRead { declineToLead(replica) }
         if !read.isReading { replica.readAgain(read.place) }
     }
 
@@ -131,7 +131,7 @@ extension RaftManager {
         guard let storage = storage(directory), ticks >= storage.nextHandover else { return }
         storage.nextHandover = ticks + FailedRead.pauseTicks
         for replica in table.replicas where replica.storage === storage && !replica.isSuspect {
-            tellOfFailedRead(replica)
+            declineToLead(replica)
             guard replica.leadership.isLeader, let successor = ableSuccessor(of: replica) else {
                 continue
             }
@@ -141,7 +141,7 @@ extension RaftManager {
     }
 
     /// Lets all other members know that this one should not lead.
-    private func tellOfFailedRead(_ replica: Replica) {
+    func declineToLead(_ replica: Replica) {
         for node in replica.members where node != replica.nodeID {
             let message = RepairMessage.emptyQuestion(from: replica, to: node)
             sender?.send(replica.id, message, chain: nil, on: .live)

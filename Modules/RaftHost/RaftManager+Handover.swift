@@ -178,7 +178,11 @@ extension RaftManager {
         let able = replica.voters.filter {
             $0 != replica.nodeID && couldLead($0, replica, from: replica.commit)
         }
-        // Groups choose different replicas, so that leaders spread.
-        return able.isEmpty ? nil : able[Int(replica.id.rawValue % UInt64(able.count))]
+        return spreadSuccessor(of: replica, among: able)
+    }
+
+    /// One of some replicas; groups choose different ones, so that leaders spread.
+    func spreadSuccessor(of replica: Replica, among able: [NodeID]) -> NodeID? {
+        able.isEmpty ? nil : able[Int(replica.id.rawValue % UInt64(able.count))]
     }
 }

@@ -47,6 +47,7 @@ extension RaftManager {
         tickPostponedStates()
         tickFirstStates()
         tickHandovers()
+        leaveSlowLink()
         tickLines()
         summarizeDamage()
         // Once for all shards: each time costs the writer some writes.

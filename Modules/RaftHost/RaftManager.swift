@@ -83,6 +83,10 @@ public final class RaftManager {
     var damagedFirstStates: [Replica] = []
     /// Leaderships that somebody wants elsewhere.
     var handovers: [RaftGroupID: Handover] = [:]
+    /// Judges this daemon's link; only that of the first shard is used.
+    var linkWatch = LinkWatch()
+    /// What this shard has last heard of it.
+    var linkVerdict = LinkWatch.Verdict.sound
     /// The heartbeats to each daemon that hosts a replica of a group that was ever led here.
     var heartbeats: [PeerHeartbeats] = []
     /// The daemons that have said that their disks are full.

@@ -59,6 +59,8 @@ final class CommonLimits: Sendable {
     let snapshots = Atomic(0)
     /// How many reads are under way for replicas that have lost entries.
     let repairs = Atomic(0)
+    /// What the first shard thinks of this daemon's link.
+    let linkVerdict = Mutex(LinkWatch.Verdict.sound)
     /// What managers have not needed of their shares for replicas that lag; bytes.
     private let spareCatchUp = Mutex(0)
     /// The shards that have read all of their logs since the last time that all had.

@@ -23,6 +23,8 @@ final class LocalShardSender: RaftSender {
 
     func tellPeers(isDiskFull: Bool) { router.transport.tellPeers(isDiskFull: isDiskFull) }
 
+    func traffic() -> [Int32: PeerTraffic] { router.transport.traffic() }
+
     func flush() { router.transport.flush() }
 }
 

@@ -148,6 +148,23 @@ public final class StreamTransport: RaftSender {
         queuedBytes(of: owner, on: .catchUp) < options.catchUpBytesMax
     }
 
+    /// The traffic with each daemon to which a live stream is open.
+    public func traffic() -> [Int32: PeerTraffic] {
+        eventLoop.preconditionInEventLoop()
+        var peers: [Int32: PeerTraffic] = [:]
+        for live in outgoing.values where live.key.lane == .live && live.isOpen {
+            var traffic = PeerTraffic()
+            traffic.isBackedUp = live.countQueuedBytes() >= options.congestionBytes
+            for lane in RaftLane.allCases {
+                let key = StreamKey(peer: live.key.peer, lane: lane)
+                traffic.sent += outgoing[key]?.countSentBytes() ?? 0
+                traffic.received += incoming[key]?.receivedBytes ?? 0
+            }
+            peers[live.key.peer] = traffic
+        }
+        return peers
+    }
+
     /// The newest run of a peer's process that has opened a stream to here; nil if none has.
     public func session(of owner: Int32) -> SessionID? {
         eventLoop.preconditionInEventLoop()

@@ -96,6 +96,8 @@ final class HostCluster {
             }
         }
 
+        func traffic() -> [Int32: PeerTraffic] { cluster.traffic(owner) }
+
         func flush() {}
     }
 
@@ -119,6 +121,8 @@ final class HostCluster {
     var cut: Set<[Int32]> = []
     /// Decides which packets get lost, of messages, heartbeats and answers.
     var losesPacket: (_ from: Int32, _ to: Int32, Packet) -> Bool = { _, _, _ in false }
+    /// What the transport of a daemon has counted.
+    var traffic: (Int32) -> [Int32: PeerTraffic] = { _ in [:] }
     /// Daemons whose lane for catching up takes nothing now.
     var fullCatchUps: Set<Int32> = []
     /// How often it was asked whether a lane for catching up takes anything.

@@ -22,6 +22,7 @@ final class IncomingStream: ChannelInboundHandler {
     private var notes: UInt8?
     private var channel: (any Channel)?
     private(set) var isRetired = false
+    private(set) var receivedBytes = 0
 
     init(
         _ key: StreamKey,
@@ -42,6 +43,7 @@ final class IncomingStream: ChannelInboundHandler {
         guard !isRetired else { return }
         let bytes = unwrapInboundIn(data)
         metrics.receivedBytes.increment(by: bytes.readableBytes)
+        receivedBytes += bytes.readableBytes
         frames.append(bytes)
         do throws(StreamError) {
             while !isRetired, let records = try frames.next() { try deliver(records) }

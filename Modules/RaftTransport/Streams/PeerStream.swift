@@ -30,6 +30,8 @@ final class PeerStream {
     private var writer: FrameWriter
     /// The bytes that the channel held when it was last asked.
     private var channelBytes = 0
+    /// The bytes that were ever given to a channel.
+    private var writtenBytes = 0
     /// Until when the stream counts as congested; nil if it does not.
     private var congestedUntil: NIODeadline?
     private var pause: TimeAmount
@@ -54,6 +56,14 @@ final class PeerStream {
     func countQueuedBytes() -> Int {
         if case .open(let channel) = state { countChannelBytes(channel) }
         return queuedBytes
+    }
+
+    var isOpen: Bool { if case .open = state { true } else { false } }
+
+    /// How many bytes have left so far: the kernel has taken them, or they were lost.
+    func countSentBytes() -> Int {
+        if case .open(let channel) = state { countChannelBytes(channel) }
+        return writtenBytes - channelBytes
     }
 
     /// Whether the network has lately taken much less than was sent.
@@ -119,6 +129,7 @@ final class PeerStream {
         writer.notes = transport.notes
         metrics.sent.increment(by: writer.messages)
         metrics.sentBytes.increment(by: writer.bytes)
+        writtenBytes += writer.bytes
         for part in writer.take() { channel.write(part, promise: nil) }
         channel.flush()
         countChannelBytes(channel)
