@@ -92,6 +92,21 @@ extension ClusterTests {
             }
         }
 
+        @Test func `one command recovers more partitions than it takes at a time`() async throws {
+            try await TestCluster.run("several") { cluster in
+                try await cluster.create("orders", partitions: 9)
+                for id in [2, 3] { cluster.broker(id).send(SIGKILL) }
+                try await eventually("the cluster misses two brokers") {
+                    try await cluster.metadata().brokers.count == 1
+                }
+                _ = try await cluster.untilStatus("9 without leader")
+                let output = try await cluster.succeed("topic", "recover orders --yes")
+                for number in 0..<9 {
+                    #expect(output.contains("orders-\(number) goes on with broker 1"), "\(output)")
+                }
+            }
+        }
+
         /// One lost broker comes back empty; its copy gets no vote while the other one is away.
         private static func requireNoVote(
             of back: Int,

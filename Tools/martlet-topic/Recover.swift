@@ -83,17 +83,15 @@ struct Recover: ToolCommand {
                 throw ToolFailure(.refused, "nothing was changed")
             }
             // Internal topics come first: then the groups that they keep can be asked, too.
-            var failures = try await Self.recover(partitions.filter(Self.isInternal), client)
+            var outcomes = try await recover(partitions.filter(Self.isInternal), client)
             let readers = await Self.readers(of: Array(read.keys), besides: named, client)
-            var areAllSetBack = true
             let others = partitions.filter { !Self.isInternal($0) }
-            failures += try await Self.recover(others, client) { partition in
+            outcomes += try await recover(others, client) { partition in
                 let own = readers.filter { $0.partition == partition }
-                let isDone = await Self.setBack(own, shownEnd: read[partition], client)
-                areAllSetBack = areAllSetBack && isDone
+                return await Self.setBack(own, shownEnd: read[partition], client)
             }
-            if let failure = failures.first { throw failure }
-            guard areAllSetBack else {
+            let areSetBack = try outcomes.map { try $0.get() }
+            guard !areSetBack.contains(false) else {
                 throw ToolFailure(.refused, "the recovery is done, but not all groups are set back")
             }
         }
@@ -104,32 +102,70 @@ struct Recover: ToolCommand {
         TopicName(partition.topic)?.isInternal == true
     }
 
-    /// Lets partitions go on from their best copies; gives the errors of those that do not.
-    private static func recover(
+    /// Lets partitions go on from their best copies.
+    ///
+    /// - Returns: for each one, whether its groups are set back, or why it does not go on.
+    private func recover(
         _ partitions: [PartitionName],
         _ client: ClusterClient,
-        afterEach: (PartitionName) async -> Void = { _ in }
-    ) async throws -> [any Error] {
-        var failures: [any Error] = []
-        // One at a time: a machine that is off costs seconds for each partition, so a request for
-        // several would time out while it is being carried out.
-        for partition in partitions {
-            if let failure = try await client.recover([partition]).first {
+        setBack: @escaping @Sendable (PartitionName) async -> Bool = { _ in true }
+    ) async throws -> [Result<Bool, any Error>] {
+        let bootstrap = try cluster.addresses()
+        return try await Self.sideBySide(partitions) { partition in
+            if let error = try await Self.order(partition, through: bootstrap, client.options) {
                 Terminal.say("martlet topic: cannot recover '\(partition)'")
-                failures.append(failure.error)
-                continue
+                return .failure(error)
             }
             do {
-                try await follow(partition, client)
-                await afterEach(partition)
+                try await Self.follow(partition, client)
             } catch let failure as ToolFailure {
                 // The others need not stay down because this one is slow.
                 Terminal.say("martlet topic: no longer waiting for '\(partition)'")
-                failures.append(failure)
+                return .failure(failure)
             }
+            return .success(await setBack(partition))
         }
-        return failures
     }
+
+    /// Asks for the recovery of a partition; gives the reason if that is refused.
+    private static func order(
+        _ partition: PartitionName,
+        through bootstrap: [Address],
+        _ options: ClientOptions
+    ) async throws -> KafkaClientError? {
+        // A broker holds the elections of one connection one after the other.
+        let own = ClusterClient(bootstrap: bootstrap, options: options)
+        do {
+            let failures = try await own.recover([partition])
+            await own.close()
+            return failures.first?.error
+        } catch {
+            await own.close()
+            throw error
+        }
+    }
+
+    /// Works on several partitions at a time; gives the results in their order.
+    ///
+    /// For each partition the controller asks all copies anew, and waits 3 s for a machine that
+    /// is off. After an error, work that has begun is finished: groups may have to be set back.
+    private static func sideBySide<Value: Sendable>(
+        _ partitions: [PartitionName],
+        _ work: @escaping @Sendable (PartitionName) async throws -> Value
+    ) async throws -> [Value] {
+        var values: [Value] = []
+        for start in stride(from: 0, to: partitions.count, by: sideBySideMax) {
+            let tasks = partitions[start...].prefix(sideBySideMax).map { partition in
+                Task { try await work(partition) }
+            }
+            for task in tasks { _ = await task.result }
+            for task in tasks { values.append(try await task.value) }
+        }
+        return values
+    }
+
+    /// A broker with many shards passes on four questions at a time: more might time out there.
+    private static let sideBySideMax = 8
 
     /// The partitions that are named, or those of a topic that have no leader; each of them once.
     private func wanted(_ client: ClusterClient) async throws -> [PartitionName] {
@@ -165,8 +201,8 @@ struct Recover: ToolCommand {
         let brokers = try await client.survey(topics: []).brokers
         var ends: [Int64?] = []
         var silent: Set<Int32> = []
-        for partition in partitions {
-            let (copies, committed) = try await client.describeCopies(of: partition)
+        let found = try await sideBySide(partitions) { try await client.describeCopies(of: $0) }
+        for (partition, (copies, committed)) in zip(partitions, found) {
             silent.formUnion(copies.filter { $0.end == nil && $0.refusal == nil }.map(\.broker))
             ends.append(show(partition, copies, committed: committed, brokers))
         }
