@@ -38,17 +38,17 @@ extension ClusterClient {
         topics: [String]? = nil
     ) async throws(KafkaClientError) -> ClusterDescription {
         let first = try await describe(topics: topics)
-        return await survey(beginningWith: first.brokers, topics) ?? first
+        return await survey(beginningWith: first, topics) ?? first
     }
 
-    /// Joins what these brokers say, and those of whom they know; nil if none answers here.
+    /// Joins what the named brokers say, and those of whom they know; nil if none answers here.
     private func survey(
-        beginningWith first: [BrokerDescription],
+        beginningWith first: ClusterDescription,
         _ topics: [String]?
     ) async -> ClusterDescription? {
         var asked: Set<Int32> = []
         var views: [BrokerView] = []
-        var new = first
+        var new = first.brokers
         while !new.isEmpty {
             asked.formUnion(new.map(\.id))
             views += await self.views(of: new, topics)
@@ -59,7 +59,7 @@ extension ClusterClient {
                 new.append(broker)
             }
         }
-        return ClusterDescription(joining: views)
+        return ClusterDescription(joining: views, namedBy: first)
     }
 
     /// Describes topics as the leaders of their partitions see them; nil asks for all.
@@ -78,7 +78,7 @@ extension ClusterClient {
             for name in names { heard.append(try await describe(topic: name)) }
         }
         let seen = Dictionary(
-            (await survey(beginningWith: cluster.brokers, names)?.topics ?? []).map {
+            (await survey(beginningWith: cluster, names)?.topics ?? []).map {
                 ($0.name, $0)
             },
             uniquingKeysWith: { first, _ in first }
@@ -260,6 +260,20 @@ extension ClusterDescription {
         topics = known.values.filter { $0.count * 2 >= informed.count }
             .map { Self.join($0, answering) }
             .sorted { $0.name < $1.name }
+    }
+
+    /// The same, but what was heard `first` counts if all who answer have lost their data.
+    ///
+    /// The one broker that knows the cluster may not answer at the address that it advertises.
+    init?(joining views: [BrokerView], namedBy first: ClusterDescription) {
+        var views = views
+        if !views.isEmpty, views.allSatisfy(\.cluster.brokers.isEmpty) {
+            // Under a number that no broker has, it vouches for no leader.
+            var heard = BrokerView(broker: .min, cluster: first)
+            heard.cluster.topics.removeAll(where: \.isUnknown)
+            views.append(heard)
+        }
+        self.init(joining: views)
     }
 
     private static func join(

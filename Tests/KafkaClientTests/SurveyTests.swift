@@ -95,6 +95,9 @@ import Testing
         let cluster = try #require(ClusterDescription(joining: empty + [view(of: 3, leader: 2)]))
         #expect(cluster.topics.flatMap(\.partitions).map(\.leader) == [-1])
         #expect(cluster.brokers.map(\.id) == [1, 2, 3])
+        let offline = view(of: 3, brokers: [1, 2], leader: 2).cluster
+        let heard = try #require(ClusterDescription(joining: empty, namedBy: offline))
+        #expect(heard.topics.flatMap(\.partitions).map(\.leader) == [-1])
     }
 
     @Test func `of two that say they lead the newer one does`() throws {
