@@ -106,7 +106,7 @@ def photograph(cluster, chromium, keep):
     keep("group")
     cluster.kill("broker3")
     chromium.screen(1200, 940)
-    chromium.open(page(), "needs a look", "out of reach")
+    chromium.open(page(), "needs a look", "is away")
     keep("trouble")
     chromium.open(page("timeline"), "took over", "offline")
     chromium.click("//summary[contains(., 'took over')]")

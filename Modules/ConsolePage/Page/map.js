@@ -21,9 +21,11 @@ function brokerNode(broker, perSquare) {
   const squares = Object.entries(replicas(broker)).map(([kind, amount]) =>
     Array.from({ length: Math.ceil(amount / perSquare) }, () => h("i.swatch", { class: kind })));
   const tone = !isUp ? "bad" : broker.remarks.length || broker.replicas_behind ? "warn" : "good";
+  // A broker that is only not reached from here has a remark that says so.
+  const isAway = !isUp && !broker.remarks.length;
   return h("li.node", { key: id, class: tone, "data-broker": id },
     h("div.heading", h("h3", h("i.dot"), `Broker ${id}`),
-      isUp ? h("bdi.muted", broker.rack ?? broker.address ?? "") : tag("away", "bad")),
+      isAway ? tag("away", "bad") : h("bdi.muted", broker.rack ?? broker.address ?? "")),
     h("div.squares", { "aria-hidden": "true" }, squares),
     h("p", isUp ? `Leads ${number(broker.leaders)} of its ${count(broker.replicas, "replica")}`
       : `${count(broker.replicas, "replica")} out of reach`),

@@ -44,10 +44,19 @@ function isJSON(text) {
   }
 }
 
+/**
+ * Cuts a long text into boxes, at the ends of lines where it can. Within one box, the time that a
+ * browser needs for accents and changes of direction grows with the square of their number.
+ */
+function pieces(text) {
+  if (text.length <= 1000 || !/[^\0-\u02ff]/.test(text)) return text;
+  return text.match(/.{1,1000}$|.{0,1000}\n|.{1,1000}/gsu).map((piece) => h("span.piece", piece));
+}
+
 /** Indents and colours JSON token by token: parsing it would round long numbers. */
 function indented(text) {
   const tokens = text.match(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g);
-  if (tokens.length > 20_000) return text;
+  if (tokens.length > 20_000) return pieces(text);
   let depth = 0;
   const line = (change) => "\n" + "  ".repeat(Math.min(20, depth += change));
   return tokens.map((token, place) => {
@@ -56,7 +65,7 @@ function indented(text) {
     if (token === ",") return token + line(0);
     if (token === ":") return ": ";
     const kind = tokens[place + 1] === ":" ? "c0" : token[0] === '"' ? "c1" : "c2";
-    return h("bdi.token", { class: kind }, token);
+    return h("bdi.token", { class: kind }, pieces(token));
   });
 }
 
@@ -107,7 +116,7 @@ class MessagePart extends Picture {
           h("button", { onclick: () => this.#fetch(save) }, "Download"))),
       this.#error && h("p.banner.bad", { role: "alert" }, this.#error),
       h("pre", { tabindex: 0, class: form },
-        form === "json" ? indented(text) : form === "bytes" ? dump(data) : text),
+        form === "json" ? indented(text) : form === "bytes" ? dump(data) : pieces(text)),
     ];
   }
 }
