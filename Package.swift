@@ -154,7 +154,7 @@ let modules: [Target] = [
     clibrary("COpenSSL", pkgConfig: "libcrypto", apt: "libssl-dev"),
     module("Cryptography", ["COpenSSL"]),
     module("Certificates", ["COpenSSL"]),
-    module("TLS", [nioCore, nioTLS, nioSSL, nioEmbedded]),
+    module("TLS", ["Cryptography", nioCore, nioTLS, nioSSL, nioEmbedded]),
     module("Security", ["Model", "Metadata", "Cryptography", nioCore]),
 
     // Floor 3, mechanisms.

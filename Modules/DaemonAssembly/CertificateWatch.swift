@@ -31,7 +31,7 @@ public final class CertificateWatch: Sendable {
     /// - Parameter name: what its metric is labelled with, such as `server`; the authorities are
     ///   called `NAME_ca`.
     public func add(_ name: String, _ identity: TLSIdentity) {
-        for doubt in identity.doubtsOfRevoked { LogLines.certificateInDoubt(name, doubt, logger) }
+        for doubt in identity.doubts { LogLines.certificateInDoubt(name, doubt, logger) }
         watched.withLock { $0.append(Watched(name: name, identity: identity)) }
         look()
     }

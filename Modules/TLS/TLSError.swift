@@ -14,6 +14,8 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     case wrongURI(path: String, found: [String], expected: String)
     /// Daemons that believe these authorities would refuse the certificate.
     case notVouchedFor(path: String, authorities: String)
+    /// Other daemons would refuse the certificate for a key or a signature.
+    case weak(path: String)
     /// A line of the list of refused serial numbers is no number.
     case noSerialNumber(path: String, line: Int)
     /// Clients' certificates are asked for, and no authority is named that could vouch for them.
@@ -35,6 +37,8 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
         case .wrongURI(let path, let found, let expected):
             "the certificate in \(path) names "
                 + (found.isEmpty ? "no URI" : found.joined(separator: ", ")) + ", not \(expected)"
+        case .weak(let path):
+            "\(path) or its authority has too short a key or too weak a signature"
         case .notVouchedFor(let path, let authorities):
             "no authority in \(authorities) vouches for the certificate in \(path) as that of a "
                 + "server and a client, so other daemons would refuse it"

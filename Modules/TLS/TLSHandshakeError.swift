@@ -22,6 +22,8 @@ public struct TLSHandshakeError: Error, Hashable, Sendable, CustomStringConverti
         case certificateUntrusted = "certificate_untrusted"
         /// The other side's certificate is on the list of refused ones.
         case certificateRevoked = "certificate_revoked"
+        /// A key or a signature in the other side's certificates is too easy to break.
+        case certificateWeak = "certificate_weak"
         /// The server's certificate is for another name.
         case wrongHost = "wrong_host"
         /// The other side does not accept what it was shown.
@@ -53,6 +55,7 @@ public struct TLSHandshakeError: Error, Hashable, Sendable, CustomStringConverti
             case .certificateNotYetValid: "the certificate is not valid yet"
             case .certificateUntrusted: "no trusted authority has signed the certificate"
             case .certificateRevoked: "the certificate is on the list of refused ones"
+            case .certificateWeak: "a certificate has too short a key or too weak a signature"
             case .wrongHost: "the certificate is for another host"
             case .refusedByPeer: "the other side refuses"
             case .other: "TLS failed"

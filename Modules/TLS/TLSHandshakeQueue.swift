@@ -157,11 +157,12 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isOver { context.fireChannelRead(data) } else { held.append(data) }
+        // A handshake may end between two turns, and nothing may overtake what is held then.
+        if isOver, held.isEmpty { context.fireChannelRead(data) } else { held.append(data) }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        guard !isOver, !held.isEmpty else {
+        guard !held.isEmpty else {
             context.fireChannelReadComplete()
             return leave(context)
         }

@@ -75,9 +75,10 @@ public final class TLSIdentity: Sendable {
         {
             throw .notValidNow(path: files.certificate)
         }
-        if uri != nil, let authorities = files.authorities, try found.distrustsItself(),
-            try !held.distrustsItself()
+        if uri != nil, let authorities = files.authorities, let reason = try found.selfRefusal(),
+            try held.selfRefusal() == nil
         {
+            if reason == .certificateWeak { throw .weak(path: files.certificate) }
             throw .notVouchedFor(path: files.certificate, authorities: authorities)
         }
         material.withLock { $0 = found }
@@ -85,16 +86,12 @@ public final class TLSIdentity: Sendable {
         if !doubts.isEmpty {
             warn("Clients may refuse \(files.certificate): \(doubts.joined(separator: "; "))")
         }
-        if let path = files.revoked {
-            for doubt in found.doubtsOfRevoked(in: path, known: held.revoked) { warn(doubt) }
-        }
+        for doubt in found.doubts(of: files) { warn(doubt) }
         return true
     }
 
-    /// Sentences on revoked numbers that are, or may be, those of authorities, and have no effect.
-    public var doubtsOfRevoked: [String] {
-        files.revoked.map { current.doubtsOfRevoked(in: $0, known: []) } ?? []
-    }
+    /// Sentences on what may be a mistake in the files that are in use.
+    public var doubts: [String] { current.doubts(of: files) }
 
     private var current: TLSMaterial { material.withLock { $0 } }
 
@@ -127,7 +124,7 @@ public final class TLSIdentity: Sendable {
     ) throws(TLSError) {
         let material = current
         let context = try material.context(for: .server(clients, minimum))
-        try TLSStreamHandler.addServer(context, material.revoked, queue, to: pipeline)
+        try TLSStreamHandler.addServer(context, material.rules, queue, to: pipeline)
     }
 
     /// Makes the calling side of a connection speak TLS; before all handlers that take its bytes.
@@ -148,6 +145,6 @@ public final class TLSIdentity: Sendable {
         let material = current
         let context = try material.context(for: .client(checksHost: checksHost, minimum))
         let server = TLSStreamHandler.Server(host: host, isChecked: checksHost)
-        try TLSStreamHandler.addClient(context, material.revoked, server, to: pipeline)
+        try TLSStreamHandler.addClient(context, material.rules, server, to: pipeline)
     }
 }

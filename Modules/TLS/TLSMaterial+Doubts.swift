@@ -27,28 +27,20 @@ extension TLSMaterial {
         return doubts
     }
 
-    /// Where the list of revoked certificates may do less than its writer thinks.
-    ///
-    /// The library does not tell which chain it has believed. Its former callback does, but ends
-    /// the process at a chain that fails for its policies, which a stolen authority can sign.
-    ///
-    /// - Parameter known: the numbers that were listed before.
-    func doubtsOfRevoked(in path: String, known: Set<String>) -> [String] {
-        guard !revoked.isEmpty, let authorities else { return [] }
+    /// A short key, and revoked numbers that may do less or more than their writer thinks.
+    func doubts(of files: TLSFiles) -> [String] {
+        var doubts: [String] = []
+        if chain.first?.hasShortKey == true {
+            doubts.append("Others will refuse \(files.certificate): its key has under 2048 bits")
+        }
+        guard let path = files.revoked, let authorities else { return doubts }
         let listed = Set(authorities + chain.dropFirst()).map(CertificateSummary.init)
             .filter { revoked.contains($0.serial) }
-        var doubts = listed.map {
-            "\(path) lists \($0.serial), the number of the authority \($0.subject). What it has "
-                + "signed is NOT refused for that: see martlet-security(7)"
-        }.sorted()
-        // An authority that only the other side shows cannot be told by its number.
-        let added = revoked.subtracting(known).subtracting(listed.map(\.serial)).sorted()
-        if !added.isEmpty, authorities.contains(where: \.maySignAuthorities) {
-            let numbers = added.prefix(5).joined(separator: ", ")
+        for one in listed.sorted(by: { $0.subject < $1.subject }) {
+            let effect = one.isRoot ? "NOT refused for that, since it is a root" : "refused"
             doubts.append(
-                "\(path) lists \(numbers)\(added.count > 5 ? " and more" : ""). If an intermediate "
-                    + "authority is meant, what it has signed is NOT refused: see "
-                    + "martlet-security(7)"
+                "\(path) lists \(one.serial), the number of the authority \(one.subject). What it "
+                    + "has signed is \(effect): see martlet-security(7)"
             )
         }
         return doubts
@@ -90,7 +82,7 @@ extension NIOSSLCertificate {
     }
 
     /// Whether its path length is not 0, as it is in those of `martlet cert init`.
-    fileprivate var maySignAuthorities: Bool {
+    var maySignAuthorities: Bool {
         values(of: "2.5.29.19")?.first { $0.tag == 0x02 }?.content != [0]
     }
 }

@@ -2,11 +2,11 @@ import NIOCore
 import NIOEmbedded
 
 extension TLSMaterial {
-    /// Whether two daemons with these files would refuse each other for lack of an authority.
+    /// Why two daemons with these files would refuse each other, if as untrusted or as weak.
     ///
     /// They shake hands in memory, so the library judges just as it would between machines. The
     /// list of revoked certificates is left out: a daemon has to take one that names its own.
-    func distrustsItself() throws(TLSError) -> Bool {
+    func selfRefusal() throws(TLSError) -> TLSHandshakeError.Reason? {
         let (client, server) = (EmbeddedChannel(), EmbeddedChannel())
         defer {
             for side in [client, server] {
@@ -18,17 +18,19 @@ extension TLSMaterial {
         }
         let serving = try context(for: .server(.required, .tls13))
         let calling = try context(for: .client(checksHost: false, .tls13))
+        let rules = TLSStreamHandler.Rules(verifier: verifier)
         let anybody = TLSStreamHandler.Server(host: nil, isChecked: false)
-        try TLSStreamHandler.addServer(serving, [], nil, to: server.pipeline.syncOperations)
-        try TLSStreamHandler.addClient(calling, [], anybody, to: client.pipeline.syncOperations)
+        try TLSStreamHandler.addServer(serving, rules, nil, to: server.pipeline.syncOperations)
+        try TLSStreamHandler.addClient(calling, rules, anybody, to: client.pipeline.syncOperations)
         do {
             let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
             for side in [server, client] { side.connect(to: address, promise: nil) }
             while try Self.carry(from: client, to: server) || Self.carry(from: server, to: client) {
             }
-            return false
+            return nil
         } catch {
-            return (error as? TLSHandshakeError)?.reason == .certificateUntrusted
+            let reason = (error as? TLSHandshakeError)?.reason
+            return reason == .certificateUntrusted || reason == .certificateWeak ? reason : nil
         }
     }
 
@@ -36,6 +38,9 @@ extension TLSMaterial {
     private static func carry(from: EmbeddedChannel, to: EmbeddedChannel) throws -> Bool {
         guard let bytes = try from.readOutbound(as: ByteBuffer.self) else { return false }
         try to.writeInbound(bytes)
+        // The library takes a verdict on a chain at the next turn of the loop.
+        to.embeddedEventLoop.run()
+        try to.throwIfErrorCaught()
         return true
     }
 }

@@ -1,3 +1,4 @@
+import Cryptography
 import NIOCore
 import NIOSSL
 import Synchronization
@@ -16,6 +17,8 @@ final class TLSMaterial: Sendable {
     /// nil for those of the system.
     let authorities: [NIOSSLCertificate]?
     let revoked: Set<String>
+    /// nil where there is no own certificate, or no named authority may sign others.
+    let verifier: ChainVerifier?
     private let contexts = Mutex<[Purpose: NIOSSLContext]>([:])
 
     /// Reads the files of somebody with a certificate.
@@ -32,6 +35,11 @@ final class TLSMaterial: Sendable {
             authorities = nil
         }
         revoked = if let path = files.revoked { try SerialNumber.list(path) } else { [] }
+        if let authorities, authorities.contains(where: \.maySignAuthorities) {
+            verifier = ChainVerifier(authorities: authorities.map(\.bytes))
+        } else {
+            verifier = nil
+        }
         do { _ = try context(for: .server(.none, .tls12)) } catch {
             guard case .refused(let reason) = error else { throw error }
             guard reason.contains("failedToLoadPrivateKey") else { throw error }
@@ -41,7 +49,7 @@ final class TLSMaterial: Sendable {
 
     /// Reads the authorities of a client without a certificate.
     init(authorities path: String?) throws(TLSError) {
-        (chain, key, revoked) = ([], nil, [])
+        (chain, key, revoked, verifier) = ([], nil, [], nil)
         if let path { authorities = try Self.certificates(path) } else { authorities = nil }
     }
 
@@ -53,6 +61,9 @@ final class TLSMaterial: Sendable {
         }
         return found
     }
+
+    /// What the other side of a connection is held to.
+    var rules: TLSStreamHandler.Rules { .init(revoked: revoked, verifier: verifier) }
 
     /// Whether the files held the same.
     func isSame(as other: TLSMaterial) -> Bool {

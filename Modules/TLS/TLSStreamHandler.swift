@@ -1,3 +1,4 @@
+import Cryptography
 import Glibc
 import NIOCore
 import NIOSSL
@@ -39,6 +40,17 @@ final class TLSStreamHandler: ChannelDuplexHandler {
         }
     }
 
+    /// What the other side's certificates are held to.
+    struct Rules {
+        var revoked: Set<String> = []
+        /// Who checks their chain; nil for the library.
+        var verifier: ChainVerifier?
+
+        fileprivate func check(ofServer: Bool) -> ChainCheck? {
+            verifier.map { ChainCheck($0, revoked: revoked, isOfServer: ofServer) }
+        }
+    }
+
     private enum State {
         case handshaking
         case open
@@ -50,6 +62,7 @@ final class TLSStreamHandler: ChannelDuplexHandler {
     private let handshakeMax: TimeAmount
     /// Seconds since 1970.
     private let now: () -> Int
+    private var check: ChainCheck?
     private var turn: TLSTurnHandler?
     /// The name that the other side's certificate must have; nil if that does not matter.
     private var host: String?
@@ -75,37 +88,50 @@ final class TLSStreamHandler: ChannelDuplexHandler {
 
     static func addServer(
         _ context: NIOSSLContext,
-        _ revoked: Set<String>,
+        _ rules: Rules,
         _ queue: TLSHandshakeQueue?,
         to pipeline: ChannelPipeline.SynchronousOperations,
         now: @escaping () -> Int = { time(nil) }
     ) throws(TLSError) {
         let turn = queue.map(TLSTurnHandler.init)
-        try add(NIOSSLServerHandler(context: context), revoked, after: turn, to: pipeline, now)
+        let check = rules.check(ofServer: false)
+        let tls = NIOSSLServerHandler(
+            context: context,
+            customVerificationCallback: check?.judge,
+            configuration: .init()
+        )
+        try add(tls, rules.revoked, check, after: turn, to: pipeline, now)
     }
 
     static func addClient(
         _ context: NIOSSLContext,
-        _ revoked: Set<String>,
+        _ rules: Rules,
         _ server: Server,
         to pipeline: ChannelPipeline.SynchronousOperations
     ) throws(TLSError) {
         let name = server.name
-        guard let tls = try? NIOSSLClientHandler(context: context, serverHostname: name) else {
-            throw .noHostName(name ?? "")
-        }
-        try add(tls, revoked, host: server.isChecked ? name : nil, to: pipeline)
+        let check = rules.check(ofServer: true)
+        let tls = try? NIOSSLClientHandler(
+            context: context,
+            serverHostname: name,
+            customVerificationCallback: check?.judge,
+            configuration: .init()
+        )
+        guard let tls else { throw .noHostName(name ?? "") }
+        try add(tls, rules.revoked, check, host: server.isChecked ? name : nil, to: pipeline)
     }
 
     private static func add(
         _ tls: NIOSSLHandler,
         _ revoked: Set<String>,
+        _ check: ChainCheck?,
         host: String? = nil,
         after turn: TLSTurnHandler? = nil,
         to pipeline: ChannelPipeline.SynchronousOperations,
         _ now: @escaping () -> Int = { time(nil) }
     ) throws(TLSError) {
         let stream = TLSStreamHandler(tls, revoked: revoked, now: now)
+        stream.check = check
         stream.host = host
         stream.turn = turn
         do {
@@ -198,6 +224,7 @@ extension TLSStreamHandler {
     /// certificate as it was, without a look at the time.
     private func objection(to certificate: NIOSSLCertificate) -> TLSHandshakeError.Reason? {
         if certificate.notValidAfter < now() { return .certificateExpired }
+        if certificate.hasShortKey { return .certificateWeak }
         let isRevoked =
             !revoked.isEmpty && revoked.contains(SerialNumber.text(certificate.serialNumber))
         return isRevoked ? .certificateRevoked : nil
@@ -213,6 +240,7 @@ extension TLSStreamHandler {
         guard state == .handshaking || isOfTLS && !hasRead else {
             return context.fireErrorCaught(error)
         }
+        if let objection = check?.objection { return fail(objection, context) }
         let certificate = tls.peerCertificate.map(CertificateSummary.init)
         fail(TLSHandshakeError(error, certificate: certificate, now: now()), context)
     }

@@ -20,6 +20,6 @@ public struct TLSTrust: Sendable {
     ) throws(TLSError) {
         let context = try material.context(for: .client(checksHost: checksHost, minimum))
         let server = TLSStreamHandler.Server(host: host, isChecked: checksHost)
-        try TLSStreamHandler.addClient(context, [], server, to: pipeline)
+        try TLSStreamHandler.addClient(context, material.rules, server, to: pipeline)
     }
 }

@@ -108,12 +108,12 @@ import Testing
     @Test func `an authority on the list of revoked ones is named`() throws {
         try folder.write("revoked", "abc")
         let identity = try folder.identity("server", revoked: "revoked")
-        #expect(identity.doubtsOfRevoked.isEmpty, "this authority can have no intermediate ones")
+        #expect(identity.doubts.isEmpty)
         try folder.write("revoked", folder.authority.certificate.serial)
         var said = ""
         _ = try identity.reload { said += $0 }
         #expect(said.contains("the authority CN=Test authority"))
-        #expect(identity.doubtsOfRevoked == [said])
+        #expect(identity.doubts == [said])
     }
 
     @Test func `a daemon changes to a new authority step by step`() throws {

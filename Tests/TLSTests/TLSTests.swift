@@ -272,7 +272,7 @@ func settle(_ client: Side, _ server: Side) throws {
         let end = try folder.identity("alice").certificate.notAfter
         // The library has its own clock, and accepts it.
         let server = try Side(on: loop) {
-            try TLSStreamHandler.addServer(context, [], nil, to: $0) { end + 1 }
+            try TLSStreamHandler.addServer(context, .init(), nil, to: $0) { end + 1 }
         }
         try connect(client, server)
         #expect(server.recorder.failures.map(\.reason) == [.certificateExpired])

@@ -89,6 +89,7 @@ import Testing
         "Compression -> CLZ4", "Compression -> CZstd", "Settings -> CYAML",
         "Compaction -> RaftLog", "RaftTransport -> RaftHost", "Cryptography -> COpenSSL",
         "Certificates -> COpenSSL", "Security -> Cryptography", "Patterns -> CPCRE2",
+        "TLS -> Cryptography",
     ]
 
     @Test func `the pure floors know no clock, file, socket, thread or chance`() {

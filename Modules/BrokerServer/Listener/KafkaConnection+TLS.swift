@@ -22,7 +22,7 @@ extension KafkaConnection {
         broker.metrics.handshakeFailed(at: listener.name, error.reason)
         switch error.reason {
         case .certificateMissing, .certificateExpired, .certificateNotYetValid,
-            .certificateUntrusted, .certificateRevoked:
+            .certificateUntrusted, .certificateRevoked, .certificateWeak:
             broker.audit.certificateRefused(address: peer, reason: "\(error)")
         default: broker.watch.handshakeFailed(peer, listener.name, error, broker.logger)
         }

@@ -1,0 +1,75 @@
+import Certificates
+import Foundation
+import NIOCore
+import NIOEmbedded
+import TLS
+import Testing
+
+@Suite struct ChainTests {
+    private let folder: CertificateFolder
+
+    init() throws { folder = try CertificateFolder() }
+
+    /// Has openssl make what our own authorities cannot; each of them may sign others.
+    private func make(_ name: String, _ serial: Int, by signer: String?, bits: Int? = nil) throws {
+        let key = bits.map { "rsa:\($0)" } ?? "ec -pkeyopt ec_paramgen_curve:P-256"
+        let script = """
+            cd '\(folder.file(""))' && openssl req -x509 -nodes -newkey \(key) -subj /CN=\(name) \
+            -set_serial \(serial) -keyout \(name).key -out \(name).crt 2>/dev/null \
+            \(signer.map { "-CA \($0).crt -CAkey \($0).key && cat \($0).crt >>\(name).crt" } ?? "")
+            """
+        let shell = try Process.run(URL(fileURLWithPath: "/bin/sh"), arguments: ["-c", script])
+        shell.waitUntilExit()
+        try #require(shell.terminationStatus == 0)
+    }
+
+    /// Clients and servers have to come to the same verdict.
+    private func expect(_ name: String, _ reason: TLSHandshakeError.Reason?) throws {
+        let judge = try folder.identity("judge", revoked: "revoked")
+        let other = try folder.identity(name)
+        for (calling, serving) in [(judge, other), (other, judge)] {
+            let loop = EmbeddedEventLoop()
+            let client = try Side(on: loop) {
+                try calling.addClient(to: $0, host: nil, checksHost: false)
+            }
+            let server = try Side(on: loop) {
+                try serving.addServer(to: $0, clients: .required, minimum: .tls13)
+            }
+            try connect(client, server)
+            for _ in 0..<2 {
+                loop.run()
+                try settle(client, server)
+            }
+            let seen = (calling === judge ? client : server).recorder
+            #expect(seen.failures.first?.reason == reason, "\(name)")
+            #expect((seen.established != nil) == (reason == nil), "\(name)")
+            loop.advanceTime(by: .minutes(1))
+        }
+    }
+
+    @Test func `nothing below a revoked or weak authority is believed`() throws {
+        try folder.write("revoked", "3")
+        try make("ca", 1, by: nil)
+        try make("judge", 2, by: "ca")
+        try make("stolen", 3, by: "ca")
+        try make("short", 4, by: "ca", bits: 1024)
+        try make("foreign", 5, by: nil)
+        let cases: [(String, TLSHandshakeError.Reason?)] = [
+            ("judge", nil), ("stolen", .certificateRevoked), ("short", .certificateWeak),
+            ("foreign", .certificateUntrusted),
+        ]
+        for (signer, reason) in cases {
+            try make("of-\(signer)", 6, by: signer)
+            try expect("of-\(signer)", reason)
+        }
+    }
+
+    @Test func `a short key is refused under an authority of our own, too`() throws {
+        try folder.write("revoked", "")
+        try folder.write("ca.key", folder.authority.key.pem)
+        try folder.make("judge")
+        try make("short", 1, by: "ca", bits: 1024)
+        try expect("short", .certificateWeak)
+        #expect(try folder.identity("short").doubts.count == 1)
+    }
+}
