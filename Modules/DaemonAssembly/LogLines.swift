@@ -26,7 +26,7 @@ enum LogLines {
     }
 
     static func certificateInDoubt(_ name: String, _ sentence: String, _ logger: Logger) {
-        logger.warning("\(sentence)", metadata: ["MARTLET_CERTIFICATE": "\(name)"])
+        logger.warning("\(sentence)", metadata: fields(name, .certificateInDoubt))
     }
 
     static func tokenKeysRefused(_ error: any Error, _ logger: Logger) {

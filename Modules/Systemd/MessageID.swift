@@ -157,6 +157,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let certificateExpires = MessageID("ae1e0c10886f4187891cc24d3e65f3df")
     /// A daemon shows others a certificate that is not its own.
     public static let certificateOfAnother = MessageID("55beca7fdaf54d018571f6dc47c3444f")
+    /// Certificate files are used, but may hold a mistake.
+    public static let certificateInDoubt = MessageID("85d5986841244260a97f4101e96b75f5")
 
     /// Every id, in the catalog's order.
     public static let all: [MessageID] = [
@@ -178,5 +180,6 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         messagesWait, halfMessageDecided,
         peerRefused, clientRefused,
         certificateTaken, certificateRefused, certificateExpires, certificateOfAnother,
+        certificateInDoubt,
     ]
 }
