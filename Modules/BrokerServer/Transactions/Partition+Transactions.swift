@@ -189,9 +189,16 @@ extension Partition {
         case .stale: break
         case .askAgain(let question, let number): ask(question, number)
         case .settled(let question, let waiting):
-            for one in waiting {
-                // The answer holds for one epoch only; a batch of another has to be sent again.
-                one.enter(one.epoch == question.epoch ? error : .notEnoughReplicas)
+            for (place, one) in waiting.enumerated() {
+                if one.epoch != question.epoch {
+                    // The answer holds for one epoch only; a batch of another has to be sent again.
+                    one.enter(.notEnoughReplicas)
+                } else if error == .invalidTransactionState, place > 0 {
+                    // It came after the question: the producer may have added the partition since.
+                    confirm(question, one.enter)
+                } else {
+                    one.enter(error)
+                }
             }
         }
     }

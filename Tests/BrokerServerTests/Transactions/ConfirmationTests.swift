@@ -172,6 +172,17 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `the refusal of a late batch does not hit the next transaction`() throws {
+        let stage = try Stage()
+        stage.send([transactionalBatch("late", 0)])
+        stage.send([transactionalBatch("0", 0), transactionalBatch("1", 1)])
+        stage.verifier.answer(.invalidTransactionState)
+        try #require(stage.verifier.questions.count == 2)
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[48, -1], [0, 0], [0, 1]])
+        stage.manual.close()
+    }
+
     @Test func `a fenced producer is told so and nobody is asked`() throws {
         let stage = try Stage()
         #expect(stage.end(DrawnLog.marker(epoch: 1, version: 2)) == KafkaError.none)
