@@ -37,6 +37,9 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         ///
         /// By it the next run finds out whether other records have got the offsets of these.
         public var epoch: Int32?
+        /// Set if the last run got no answer of its leader, so that its real end is not known: when
+        /// the run began that came before the first such one, in milliseconds since 1970.
+        public var missedSince: Int64?
         /// The files, in the order of their offsets.
         public var files: [File] = []
 
@@ -128,11 +131,13 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     public var lacks: [String] {
         var found: [String] = []
         for topic in topics {
-            for partition in topic.partitions where !partition.isComplete {
-                found.append(
-                    "\(topic.name)-\(partition.id) lacks offsets \(partition.next) to "
-                        + "\(partition.end - 1)"
-                )
+            for partition in topic.partitions {
+                let (name, next) = ("\(topic.name)-\(partition.id)", partition.next)
+                if partition.missedSince != nil {
+                    found.append("\(name) lacks all from offset \(next) on: no leader answered")
+                } else if !partition.isComplete {
+                    found.append("\(name) lacks offsets \(next) to \(partition.end - 1)")
+                }
             }
             if !topic.hasCommits { found.append("\(topic.name) lacks the offsets of groups") }
         }
@@ -150,7 +155,9 @@ extension BackupManifest {
             let kept = settings["delete.retention.ms"].flatMap({ Int64($0) }),
             let saved = topics.first(where: { $0.name == topic })
         else { return false }
-        return now - max(0, time) > kept && saved.partitions.contains { !$0.files.isEmpty }
+        return saved.partitions.contains {
+            !$0.files.isEmpty && now - max(0, $0.missedSince ?? time) > kept
+        }
     }
 
     /// Why its numbers cannot be right; nil if they can.

@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test func `a late run may miss the tombstones of a compacted topic`() throws {
-        let (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
+        var (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
         func mayMiss(_ topic: String, _ policy: String, after age: Int64) -> Bool {
             let settings = ["cleanup.policy": policy, "delete.retention.ms": "1000"]
             return manifest.mayMissTombstones(
@@ -86,6 +86,11 @@ import Testing
         #expect(!mayMiss("orders", "compact", after: 1000))
         #expect(!mayMiss("orders", "delete", after: 1001))
         #expect(!mayMiss("new", "compact", after: 1001))
+        // A run that has left the partition out does not count.
+        manifest.topics[0].partitions[0].missedSince = manifest.time
+        manifest.time += 1000
+        #expect(mayMiss("orders", "compact", after: 1))
+        #expect(manifest.lacks == ["orders-0 lacks all from offset 102 on: no leader answered"])
     }
 
     @Test func `what was written survives a loss of power, and is read as it was`() throws {

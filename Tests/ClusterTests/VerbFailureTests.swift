@@ -49,7 +49,7 @@ extension ClusterTests {
                 try await Self.retryEmptyLetter(cluster)
                 try await Self.trimShortPartition(cluster)
                 try await Self.trimWhileWritten(cluster)
-                try await Self.listWithoutLeader(cluster)
+                try await Self.backUpWithoutLeader(cluster)
             }
         }
 
@@ -190,6 +190,26 @@ extension ClusterTests {
             try #require(write(keyboard, "y\n", 2) == 2)
             #expect(try await trim.waitForExit(within: .seconds(60)) == .status(0))
             #expect(try await cluster.succeed("consume", "orders -e") == "new\n")
+        }
+
+        /// The other partitions are saved, and the next run makes the backup whole.
+        private static func backUpWithoutLeader(_ cluster: TestCluster) async throws {
+            let folder = BackupFolder("\(cluster.directory)/half")
+            try await cluster.succeed("topic", "create half --partitions 8 --replication-factor 1")
+            for number in 0..<8 {
+                try await cluster.succeed("produce", "half --partition \(number)", input: "a\n")
+            }
+            // This kills broker 2.
+            try await listWithoutLeader(cluster)
+            let run = try await cluster.attempt("backup", "half --to half --timeout 3")
+            #expect(run.exit == .status(1) && run.errors.contains("left out"), "\(run.report)")
+            let saved = try folder.manifest().topics[0]
+            #expect(!saved.hasCommits && saved.partitions.contains { $0.next == 1 })
+            try cluster.broker(2).start()
+            try await cluster.broker(2).waitUntilReady()
+            try await cluster.succeed("backup", "half --to half")
+            let whole = try folder.manifest()
+            #expect(whole.lacks == [] && whole.topics[0].partitions.allSatisfy { $0.next == 1 })
         }
 
         /// A partition without a leader is not one without dead letters.

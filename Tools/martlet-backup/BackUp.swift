@@ -17,7 +17,8 @@ struct BackUp: ToolCommand {
             Records of transactions that were aborted are left out. So are messages that still \
             wait (delayed ones, retries, half messages) and how far share groups are: the backup \
             names the topics and groups that this concerns. If a transaction stays open for 5 \
-            seconds, its partitions are copied up to its first record, and the backup says so.
+            seconds, its partitions are copied up to its first record, and the backup says so. \
+            A partition without a leader is named and left out; the status is then 1.
 
             Run it again with the same folder to add what has come since. An interrupted run is \
             continued in the same way: complete files stay. Until a run has \
@@ -57,6 +58,7 @@ struct BackUp: ToolCommand {
                 await run.tellOfNotCopied()
                 await run.tellOfMissedTombstones()
                 try await run.copyRecords()
+                try run.requireAllPartitions()
                 try run.copyCommits()
                 run.showResult()
             }

@@ -18,6 +18,8 @@ final class BackupRun: Sendable {
         var ids: [String: UniqueID] = [:]
         /// What groups had committed when this run began.
         var commits: Result<GroupCommits, KafkaClientError> = .success(GroupCommits())
+        /// How many partitions this run leaves out.
+        var missedCount = 0
         var bytes = 0
     }
 
@@ -56,10 +58,11 @@ final class BackupRun: Sendable {
             throw KafkaClientError.unknownTopic(name)
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
-        let partitions = topics.flatMap { topic in
+        let all = topics.flatMap { topic in
             topic.partitions.map { PartitionName(topic.name, $0.id) }
         }
-        let starts = try await client.everyOffset(of: partitions, at: .earliest)
+        let starts = try await starts(of: all)
+        let partitions = all.filter { starts[$0] != nil }
         let (commits, latest) = try await client.commitsAndEnds(of: partitions)
         let ends = try await ends(latest.mapValues(\.offset), of: partitions, from: starts)
         let settings = try await client.ownConfigs(ofTopics: topics.map(\.name))
@@ -77,8 +80,7 @@ final class BackupRun: Sendable {
             saved.hasCommits = false
             for partition in topic.partitions {
                 let name = PartitionName(topic.name, partition.id)
-                try Self.extend(&saved, name, starts[name] ?? 0, ends[name] ?? 0)
-                saved.partitions[Int(partition.id)].epoch = latest[name]?.epoch
+                try extend(&saved, name, starts[name], ends[name], epoch: latest[name]?.epoch)
             }
             manifest.topics.removeAll { $0.name == topic.name }
             manifest.topics.append(saved)
@@ -88,8 +90,21 @@ final class BackupRun: Sendable {
         state.withLock {
             $0.manifest = manifest
             $0.commits = commits
+            $0.missedCount = all.count - partitions.count
             for topic in topics { $0.ids[topic.name] = topic.id }
             $0.topics = Set(topics.map(\.name))
+        }
+    }
+
+    /// Where partitions begin; those whose leaders do not answer in time are left out.
+    private func starts(of partitions: [PartitionName]) async throws -> [PartitionName: Int64] {
+        do {
+            return try await client.everyOffset(of: partitions, at: .earliest)
+        } catch {
+            let found = try await client.offsets(of: partitions, at: .earliest)
+            guard !found.isEmpty else { throw error }
+            Terminal.say("martlet backup: \(error)")
+            return found
         }
     }
 
@@ -178,21 +193,31 @@ final class BackupRun: Sendable {
         )
     }
 
-    /// Wants a partition up to its present end.
-    private static func extend(
+    /// Wants a partition up to its present end, or notes that this is not known.
+    private func extend(
         _ topic: inout BackupManifest.Topic,
         _ name: PartitionName,
-        _ start: Int64,
-        _ end: Int64
+        _ start: Int64?,
+        _ end: Int64?,
+        epoch: Int32?
     ) throws {
         let place = Int(name.partition)
-        guard place < topic.partitions.count else {
-            guard place == topic.partitions.count else {
-                throw ToolFailure(.refused, "'\(name.topic)' lacks a partition before \(place)")
-            }
-            return topic.partitions.append(.init(id: name.partition, first: start, end: end))
+        guard place <= topic.partitions.count else {
+            throw ToolFailure(.refused, "'\(name.topic)' lacks a partition before \(place)")
         }
-        topic.partitions[place].end = end
+        if place == topic.partitions.count {
+            topic.partitions.append(.init(id: name.partition, first: start ?? 0, end: 0))
+        }
+        var saved = topic.partitions[place]
+        if let start, let end {
+            let wasNeverReached = saved.missedSince != nil && saved.end == 0 && saved.epoch == nil
+            if wasNeverReached, saved.files.isEmpty { saved.first = start }
+            (saved.end, saved.epoch, saved.missedSince) = (end, epoch, nil)
+        } else {
+            // Its epoch stays: by it a later run sees whether records were lost meanwhile.
+            saved.missedSince = saved.missedSince ?? before.time
+        }
+        topic.partitions[place] = saved
     }
 
     // MARK: Records
@@ -202,7 +227,8 @@ final class BackupRun: Sendable {
         let (manifest, topics) = state.withLock { ($0.manifest, $0.topics) }
         let ids = state.withLock { $0.ids }
         let open = manifest.topics.filter { topics.contains($0.name) }.flatMap { topic in
-            topic.partitions.filter { !$0.isComplete }.map { (topic.name, $0) }
+            topic.partitions.filter { !$0.isComplete && $0.missedSince == nil }
+                .map { (topic.name, $0) }
         }
         for start in stride(from: 0, to: open.count, by: Self.partitionsAtOnce) {
             let part = open[start..<min(open.count, start + Self.partitionsAtOnce)]
@@ -292,6 +318,22 @@ final class BackupRun: Sendable {
         }
     }
 
+    /// Ends a run that has left partitions out, before the offsets of groups are saved.
+    ///
+    /// With newer offsets, a restored program would skip records whose results lie in such a
+    /// partition. And without them, older releases, too, see that the backup is not whole.
+    func requireAllPartitions() throws {
+        let (manifest, count) = state.withLock { ($0.manifest, $0.missedCount) }
+        guard count > 0 else { return }
+        for reason in manifest.lacks { Terminal.say("martlet backup: \(reason)") }
+        throw ToolFailure(
+            .refused,
+            "the backup is not whole: it has left out \(Words.count(count, "partition"))",
+            advice: "The records of the others are saved. See `martlet cluster doctor`, and run "
+                + "the same command again."
+        )
+    }
+
     // MARK: Groups
 
     /// Saves what consumer groups had committed when the run began, and ends the backup.
@@ -339,7 +381,8 @@ final class BackupRun: Sendable {
     func tellOfNotCopied() async {
         let (manifest, topics) = state.withLock { ($0.manifest, $0.topics) }
         let partitions = manifest.topics.filter { topics.contains($0.name) }.flatMap { topic in
-            topic.partitions.map { PartitionName(topic.name, $0.id) }
+            topic.partitions.filter { $0.missedSince == nil }
+                .map { PartitionName(topic.name, $0.id) }
         }
         for line in await client.notCopied(of: partitions) {
             Terminal.say("martlet backup: \(line)")

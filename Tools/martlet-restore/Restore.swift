@@ -44,7 +44,7 @@ struct Restore: ToolCommand {
     @Option(help: "How many copies each topic has; as many as it had if not given.")
     var replicationFactor: Int16?
 
-    @Flag(help: "Restore what an interrupted backup holds.")
+    @Flag(help: "Restore a backup that is not whole.")
     var partial = false
 
     @Flag(inversion: .prefixedNo, help: "Restore what consumer groups had committed.")
