@@ -91,6 +91,15 @@ import Testing
         #expect(!gap.isAcceptableFromPeer)
     }
 
+    @Test func `requests that a follower forwards are not acceptable with entries`() {
+        for type: MessageType in [.readIndex, .transferLeader] {
+            var request = Message(type: type, from: 2, term: 1)
+            #expect(request.isAcceptableFromPeer)
+            request.entries = [Entry(term: 1, index: 0)]
+            #expect(!request.isAcceptableFromPeer)
+        }
+    }
+
     @Test func `local messages cannot be stepped, nor answers of strangers`() {
         let solo = SoloNode()
         #expect(throws: RaftError.localMessage) {

@@ -150,6 +150,9 @@ extension Message {
         switch type {
         case .append: return appendFlaw
         case .propose: return entries.isEmpty ? "proposal without entries" : nil
+        case .readIndex, .transferLeader:
+            // A follower forwards these as they are, and what it sends must be sound.
+            return entries.isEmpty && snapshot == nil ? nil : "request with entries or a snapshot"
         case .snapshot:
             guard let metadata = snapshot?.metadata else { return "snapshot is missing" }
             guard metadata.index.rawValue <= limit, metadata.term <= term else {
