@@ -29,7 +29,8 @@ struct HeldMessage: Equatable, Sendable {
 
     init(id: UInt64, _ kind: Kind, due: Int64, entry: LogIndex, position: Int, length: Int) {
         self.id = id
-        self.due = due
+        // It comes from a peer, and the time since then must not overflow.
+        self.due = max(0, due)
         self.entry = entry
         self.position = UInt32(truncatingIfNeeded: position)
         kindAndLength = UInt32(kind.rawValue) << 24 | UInt32(length & Self.lengthMax)

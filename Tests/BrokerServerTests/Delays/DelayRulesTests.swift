@@ -214,6 +214,10 @@ import Testing
         #expect(pages.count == 0 && MemoryLayout<HeldMessage>.stride == 32)
     }
 
+    @Test func `no delayed message is due before 1970`() {
+        #expect(HeldMessage(id: 1, .delayed, due: .min, entry: 1, position: 1, length: 9).due == 0)
+    }
+
     @Test func `no damaged note or state ends the process`() throws {
         var held = HeldMessages()
         let steps: [DelayNote.Step] = [
