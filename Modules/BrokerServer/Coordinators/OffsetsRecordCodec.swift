@@ -181,7 +181,7 @@ extension CommittedOffset {
             offset: message.offset,
             leaderEpoch: message.leaderEpoch,
             metadata: message.metadata,
-            commitTimestamp: message.commitTimestamp,
+            commitTimestamp: Int64(storedTime: message.commitTimestamp),
             topic: topic
         )
     }
@@ -203,7 +203,7 @@ extension StoredClassicGroup {
             generation: message.generation,
             protocolName: message.protocolName,
             leader: message.leader,
-            stateTimestamp: message.currentStateTimestamp,
+            stateTimestamp: Int64(storedTime: message.currentStateTimestamp),
             members: message.members.map { member in
                 let hasRebalance = member.rebalanceTimeout >= 0
                 return Member(

@@ -154,8 +154,10 @@ extension ByteBuffer {
     }
 
     /// Reads what `writeHalfName` has written.
+    ///
+    /// Nil if it is not UTF-8: repaired text is longer, and could not be written again.
     mutating func readHalfName() -> String? {
-        readInteger(as: UInt8.self).flatMap { readString(length: Int($0)) }
+        readInteger(as: UInt8.self).flatMap { try? readUTF8ValidatedString(length: Int($0)) }
     }
 }
 

@@ -276,7 +276,8 @@ extension HeldMessages {
         }
         guard buffer.readableBytes > 0 else { return held }
         guard let (index, term) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self),
-            index < .max, let (note, headBytes) = DelayNote.read(bytes[buffer.readerIndex...])
+            (1..<UInt64.max).contains(index),
+            let (note, headBytes) = DelayNote.read(bytes[buffer.readerIndex...])
         else { return nil }
         held.awaiting = Awaiting(
             index: LogIndex(index),

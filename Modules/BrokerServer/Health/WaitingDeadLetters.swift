@@ -23,7 +23,10 @@ extension Shard {
             }
             // Without a dead letter topic share groups skip what they give up.
             let groups = target == nil ? [:] : partition.shares.groups
-            let count = groups.values.reduce(held) { $0 + $1.runs.filter(\.isDead).offsetCount }
+            let count = groups.values.reduce(held) {
+                // A peer's note may name a run of any length, and the sums must not overflow.
+                $0 + min($1.runs.filter(\.isDead).offsetCount, Int64(Int32.max))
+            }
             guard count > 0 else { continue }
             let route = DeadLetterRoute(topic: partition.topic, deadLetterTopic: target ?? "")
             waiting[route, default: 0] += count

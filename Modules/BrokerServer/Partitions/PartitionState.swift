@@ -118,7 +118,7 @@ struct PartitionState: Sendable {
             else { return nil }
             segments.append(
                 LogHistory.Segment(
-                    end: Offset(end),
+                    end: Offset(stored: end),
                     bytes: bytes,
                     maxTimestamp: maxTimestamp,
                     time: time
@@ -141,9 +141,9 @@ struct PartitionState: Sendable {
             else { return nil }
             batches.append(batch)
         }
-        highWatermark = Offset(watermark)
+        highWatermark = Offset(stored: watermark)
         acceptedTarget = MetadataVersion(target)
-        history = LogHistory(start: Offset(start), ended: segments, open: open)
+        history = LogHistory(start: Offset(stored: start), ended: segments, open: open)
         self.producers = producers
         self.sections = sections
         let read = batches

@@ -133,7 +133,8 @@ extension ByteBuffer {
 
     fileprivate mutating func readName() -> String? {
         guard let count = readInteger(as: UInt16.self) else { return nil }
-        return readString(length: Int(count))
+        // Repaired text is longer, and could not be written again.
+        return try? readUTF8ValidatedString(length: Int(count))
     }
 
     /// Nil for numbers that no log reaches, with which calculations could overflow.

@@ -63,10 +63,9 @@ extension TransactionHistory {
                 ),
                 producers[id] != nil, open.last.map({ $0.firstOffset.rawValue < first }) ?? true
             else { return nil }
-            producers[id]?.transactionStart = Offset(first)
-            open.append(
-                Open(producerID: id, firstOffset: Offset(first), startTime: time, bytesBefore: 0)
-            )
+            let start = Offset(stored: first)
+            producers[id]?.transactionStart = start
+            open.append(Open(producerID: id, firstOffset: start, startTime: time, bytesBefore: 0))
         }
         guard let abortedCount = buffer.readInteger(as: UInt32.self) else { return nil }
         var aborted: Deque<AbortedTransaction> = []
@@ -79,9 +78,9 @@ extension TransactionHistory {
             aborted.append(
                 AbortedTransaction(
                     producerID: id,
-                    firstOffset: Offset(first),
-                    lastOffset: Offset(last),
-                    lastStableOffset: Offset(stable)
+                    firstOffset: Offset(stored: min(first, last)),
+                    lastOffset: Offset(stored: last),
+                    lastStableOffset: Offset(stored: stable)
                 )
             )
         }

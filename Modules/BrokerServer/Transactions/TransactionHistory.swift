@@ -73,7 +73,8 @@ struct TransactionHistory: Equatable, Sendable {
         aborted.append(
             AbortedTransaction(
                 producerID: transaction.producerID,
-                firstOffset: first,
+                // A peer's state may name any beginning, and the two are used as a range.
+                firstOffset: min(first, last),
                 lastOffset: last,
                 lastStableOffset: open.first?.firstOffset ?? last + 1
             )

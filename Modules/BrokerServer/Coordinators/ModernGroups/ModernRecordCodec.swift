@@ -146,7 +146,7 @@ extension AssignmentStamp {
 
 extension ConsumerGroupTargetAssignmentMetadataValue {
     fileprivate var meaning: AssignmentStamp {
-        AssignmentStamp(epoch: assignmentEpoch, timestamp: assignmentTimestamp)
+        AssignmentStamp(epoch: assignmentEpoch, timestamp: Int64(storedTime: assignmentTimestamp))
     }
 }
 

@@ -1,0 +1,55 @@
+import DequeModule
+import Model
+import Testing
+
+@testable import BrokerServer
+
+/// What no broker writes, but a peer may send.
+@Suite struct StoredNumbersTests {
+    @Test func `an offset with the lowest time expires`() {
+        let offset = CommittedOffset(offset: 1, leaderEpoch: 0, metadata: "", commitTimestamp: .min)
+        let record = OffsetsRecord.offset(group: "g", topic: "t", partition: 0, offset)
+        var store = StoredGroups()
+        let batch = OffsetsRecordCodec.batches([record], timestamp: 1)[0]
+        _ = OffsetsRecordCodec.read(batch) { store.apply($0) }
+        #expect(store.expired("g", now: 9, retention: 1).count == 1)
+    }
+
+    @Test func `the offsets of a saved state can be counted and make ranges`() throws {
+        let open = LogHistory.Segment(end: Offset(.min), bytes: 1, maxTimestamp: 1, time: 1)
+        let aborted = AbortedTransaction(
+            producerID: 1,
+            firstOffset: 9,
+            lastOffset: 5,
+            lastStableOffset: 6
+        )
+        let state = PartitionState(
+            highWatermark: 9,
+            acceptedTarget: 0,
+            history: LogHistory(start: 1, ended: [], open: open),
+            producers: ProducerState(
+                producersMax: 9,
+                committed: [:],
+                lostIndex: 0,
+                transactions: TransactionHistory(open: [], aborted: [aborted])
+            )
+        )
+        let read = try #require(PartitionState(state.encoded(), producersMax: 9))
+        #expect(read.history.openCount == 0)
+        #expect(read.producers.transactions.aborted(from: 0, to: 9).first?.firstOffset == 5)
+    }
+
+    @Test func `no note waits for its batch before the first entry`() {
+        var held = HeldMessages()
+        held.take(DelayNote(time: 1, batchChecksum: 1), headBytes: 0, at: 0, term: 1) { _ in }
+        #expect(HeldMessages.read(held.encoded()) == nil)
+    }
+
+    @Test func `a note with a name that is no text is not read`() {
+        var head = DelayNote(time: 1, steps: [.add(.prepared, due: 1, name: "a", length: 9)]).head()
+        head[head.count - 1] = 255
+        #expect(DelayNote.read(head[...]) == nil)
+        #expect(ShareNote([1, 0, 1, 97, 2]) != nil)
+        #expect(ShareNote([1, 0, 1, 255, 2]) == nil)
+    }
+}
