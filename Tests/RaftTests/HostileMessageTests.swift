@@ -100,6 +100,21 @@ import Testing
         }
     }
 
+    @Test func `impossible members are taken neither from a snapshot nor from a change`() {
+        let many = (UInt64(2)...600).map { NodeID($0) }
+        for others: [NodeID] in [[.localApplyThread], [.localAppendThread], many] {
+            let solo = SoloNode()
+            let before = solo.node.confState()
+            let members = ConfState(voters: [1] + others)
+            var message = Message(type: .snapshot, to: 1, from: 2, term: 9)
+            message.snapshot = Snapshot(metadata: .init(index: 9, term: 9, confState: members))
+            #expect(throws: RaftError.self) { try solo.node.step(message) }
+            let change = ConfChange(changes: others.map { ConfChangeSingle(.addNode, $0) })
+            let after = solo.node.applyConfChange(change)
+            #expect(after == before)
+        }
+    }
+
     @Test func `local messages cannot be stepped, nor answers of strangers`() {
         let solo = SoloNode()
         #expect(throws: RaftError.localMessage) {

@@ -15,6 +15,9 @@ package struct ConfChanger {
     package var lastIndex: LogIndex
     private let window: Inflights
 
+    /// Far more members than a group has: the time to restore them grows with the third power.
+    private static let membersMax = 256
+
     package init(_ tracker: ProgressTracker, lastIndex: LogIndex) {
         self.config = tracker.config
         self.peers = tracker.peers
@@ -93,6 +96,10 @@ package struct ConfChanger {
         incoming += state.voters.map { ConfChangeSingle(.addNode, $0) }
         incoming += state.learners.map { ConfChangeSingle(.addLearnerNode, $0) }
         incoming += state.learnersNext.map { ConfChangeSingle(.addLearnerNode, $0) }
+        // An outgoing voter may stand in a second list.
+        guard incoming.count <= 2 * Self.membersMax else {
+            throw ConfChangeError(description: "too many members")
+        }
         if state.votersOutgoing.isEmpty {
             for change in incoming { try simple([change]) }
         } else {
@@ -117,11 +124,18 @@ package struct ConfChanger {
 extension ConfChanger {
     private mutating func apply(_ changes: [ConfChangeSingle]) throws(ConfChangeError) {
         for change in changes where change.node != .none {
+            // What is sent to such a member would be taken for work of the own storage.
+            if change.node.isLocalThread {
+                throw ConfChangeError(description: "a local thread cannot be a member")
+            }
             switch change.type {
             case .addNode: makeVoter(change.node)
             case .addLearnerNode: makeLearner(change.node)
             case .removeNode: remove(change.node)
             case .updateNode: break
+            }
+            guard peers.count <= Self.membersMax else {
+                throw ConfChangeError(description: "too many members")
             }
         }
         if config.voters.incoming.isEmpty {
