@@ -46,7 +46,7 @@ public struct SnapshotState: Equatable, Sendable {
         else { return nil }
         var confIndex: LogIndex?
         if version >= 2 {
-            guard let index = try? reader.take(UInt64.self) else { return nil }
+            guard let index = try? reader.takePosition() else { return nil }
             confIndex = LogIndex(index)
         }
         var baseStart: Offset?

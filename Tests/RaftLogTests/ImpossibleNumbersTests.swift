@@ -48,6 +48,11 @@ import Testing
         #expect(try WALRecord.read(&reader).record == whole)
     }
 
+    @Test func `a snapshot with members from a place which no log reaches is refused`() {
+        let far = SnapshotState(chain: 0, nextOffset: 0, confIndex: LogIndex(UInt64.max), state: [])
+        #expect(SnapshotState(far.payload) == nil)
+    }
+
     @Test func `a row whose offsets overflow is damaged`() {
         func isRead(_ row: EntryRow) -> Bool {
             row.encoded(group: 1001).withUnsafeBytes {
