@@ -122,7 +122,9 @@ extension Replica {
     /// does until it is one of them: they may be others than the log tells, which says nothing of a
     /// group that went on alone.
     private func takesOver(_ members: ConfState) -> Bool {
-        configuration == ConfState()
+        // A leader was elected by the members that it knows.
+        guard core.role != .leader else { return false }
+        return configuration == ConfState()
             || ![members.voters, members.votersOutgoing, members.learners].joined().contains(nodeID)
     }
 

@@ -1,6 +1,7 @@
 import Model
 import Raft
 import RaftHost
+import RaftLog
 import Testing
 
 /// Members that come and go; thesis chapter 4, over real logs.
@@ -67,6 +68,16 @@ import Testing
         // Without its vote there is no leader.
         cluster.kill(host)
         #expect(cluster.waitForLeader() != nil)
+    }
+
+    @Test func `a leader falls silent at a change of members that it is none of`() throws {
+        let (cluster, leader) = try started()
+        let stranger = cluster.hosts[3].node
+        let context = ConfState(voters: [stranger]).encoded
+        try leader.node.proposeConfChange(
+            ConfChange(changes: [.init(.updateNode, stranger)], context: context)
+        )
+        #expect(cluster.run { leader.isSuspect })
     }
 
     @Test func `one voter is exchanged for another jointly and the old one falls silent`() throws {
