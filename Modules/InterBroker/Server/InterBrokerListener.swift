@@ -165,7 +165,8 @@ public final class InterBrokerListener: Sendable {
         do throws(PeerRefusal) {
             try shared.admit(channel)
         } catch {
-            shared.refusals.record(error, from: peer)
+            // A listener that stops takes nobody, which is no fault of the peer.
+            if !shared.isStopped { shared.refusals.record(error, from: peer) }
             throw error
         }
         let handlers = channel.pipeline.syncOperations
@@ -267,6 +268,7 @@ final class ListenerShared: Sendable {
     /// Requests up to this size are read at once; longer ones wait for each other; 64 KiB.
     private static let shortBytesMax = 64 << 10
 
+    var isStopped: Bool { state.withLock { $0.isStopped } }
     var connectionCount: Int { state.withLock { $0.connections.count } }
 
     /// Why a connection that was just accepted is closed; else `arrived` has to follow.
