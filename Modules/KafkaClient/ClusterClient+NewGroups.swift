@@ -53,6 +53,13 @@ extension ClusterClient {
     public func shareOffsets(
         ofGroup name: String
     ) async throws(KafkaClientError) -> [PartitionName: ShareOffset] {
+        try await shareOffsetsAndGaps(ofGroup: name).offsets
+    }
+
+    /// The same, and the partitions whose leaders have not answered.
+    public func shareOffsetsAndGaps(ofGroup name: String) async throws(KafkaClientError) -> (
+        offsets: [PartitionName: ShareOffset], silent: Set<PartitionName>
+    ) {
         var group = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
         group.groupId = name
         group.topics = nil
@@ -65,7 +72,11 @@ extension ClusterClient {
             request
         ) { $0.groups.first.map { $0.errorCode == absent ? 0 : $0.errorCode } ?? 0 }
         var offsets: [PartitionName: ShareOffset] = [:]
+        var silent: Set<PartitionName> = []
         for topic in response.groups.first?.topics ?? [] {
+            for partition in topic.partitions where partition.errorCode != 0 {
+                silent.insert(PartitionName(topic.topicName, partition.partitionIndex))
+            }
             for partition in topic.partitions
             where partition.errorCode == 0 && partition.startOffset >= 0 {
                 offsets[PartitionName(topic.topicName, partition.partitionIndex)] = ShareOffset(
@@ -74,7 +85,7 @@ extension ClusterClient {
                 )
             }
         }
-        return offsets
+        return (offsets, silent)
     }
 
     /// Sets where a share group without members goes on, and makes the group if there is none.

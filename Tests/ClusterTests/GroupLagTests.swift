@@ -21,5 +21,8 @@ import Testing
         #expect(text([(0, 1_200), (5, 9), (nil, 9)]) == "1,204")
         #expect(text([(9, 9), (5, nil)]) == "0 or more: no answer from 1 partition")
         #expect(text([(5, nil)]) == "-")
+        let done = GroupReport.Partition(name: PartitionName("jobs", 0), undone: 0)
+        let lost = GroupReport.Partition(name: PartitionName("jobs", 1), isSilent: true)
+        #expect(GroupReport.lagText(of: [done, lost]) == "0 or more: no answer from 1 partition")
     }
 }

@@ -148,6 +148,8 @@ struct GroupReport {
         /// In a share group: who reads it, and how many records are not done.
         var sharers: [GroupMember] = []
         var undone: Int64?
+        /// In a share group: whether the leader, which alone knows the start, has not answered.
+        var isSilent = false
 
         /// Never below 0, though a topic that was created anew may end before it.
         var lag: Int64? {
@@ -173,7 +175,7 @@ struct GroupReport {
     static func lagText(of partitions: [Partition]) -> String {
         guard let lag = sum(partitions) else { return "-" }
         let text = Words.grouped(Int(clamping: lag))
-        let silent = partitions.count { $0.committed != nil && $0.lag == nil }
+        let silent = partitions.count { $0.isSilent || ($0.committed != nil && $0.lag == nil) }
         guard silent > 0 else { return text }
         return "\(text) or more: no answer from \(Words.count(silent, "partition"))"
     }
@@ -191,7 +193,8 @@ struct GroupReport {
     ) async throws -> GroupReport {
         let group = try await client.describe(group: name, kind: kind)
         let isShared = group.kind == .share
-        let shared = isShared ? try await client.shareOffsets(ofGroup: name) : [:]
+        let (shared, silent) =
+            isShared ? try await client.shareOffsetsAndGaps(ofGroup: name) : ([:], [])
         let committed =
             isShared
             ? shared.mapValues(\.start)
@@ -200,7 +203,7 @@ struct GroupReport {
         for member in group.members {
             for partition in member.partitions { readers[partition, default: []].append(member) }
         }
-        let names = Set(committed.keys).union(readers.keys).sorted {
+        let names = Set(committed.keys).union(readers.keys).union(silent).sorted {
             ($0.topic, $0.partition) < ($1.topic, $1.partition)
         }
         let ends = names.isEmpty ? [:] : try await client.offsets(of: names, at: .latest)
@@ -213,7 +216,8 @@ struct GroupReport {
                     end: ends[$0],
                     member: isShared ? nil : readers[$0]?.last,
                     sharers: isShared ? readers[$0] ?? [] : [],
-                    undone: shared[$0]?.lag
+                    undone: shared[$0]?.lag,
+                    isSilent: silent.contains($0)
                 )
             }
         )
