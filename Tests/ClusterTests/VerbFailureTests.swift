@@ -2,6 +2,7 @@ import Backup
 import ClusterHarness
 import Disk
 import Glibc
+import KafkaClient
 import Model
 import RecordBatch
 import Testing
@@ -205,11 +206,24 @@ extension ClusterTests {
             #expect(run.exit == .status(1) && run.errors.contains("left out"), "\(run.report)")
             let saved = try folder.manifest().topics[0]
             #expect(!saved.hasCommits && saved.partitions.contains { $0.next == 1 })
+            try await useWithoutLeader(cluster)
             try cluster.broker(2).start()
             try await cluster.broker(2).waitUntilReady()
             try await cluster.succeed("backup", "half --to half")
             let whole = try folder.manifest()
             #expect(whole.lacks == [] && whole.topics[0].partitions.allSatisfy { $0.next == 1 })
+        }
+
+        /// The partitions that have a leader are used.
+        private static func useWithoutLeader(_ cluster: TestCluster) async throws {
+            let addresses = cluster.bootstrap.split(separator: ",").compactMap { Address($0) }
+            let client = ClusterClient(bootstrap: addresses)
+            try await eventually("the leader is known to be gone", within: .seconds(60)) {
+                try await client.describe(topic: "dead").partitions.contains { $0.leader < 0 }
+            }
+            let lines = String(repeating: "a\n", count: 8)
+            try await cluster.succeed("produce", "dead --batch-size 1", input: lines)
+            await client.close()
         }
 
         /// A partition without a leader is not one without dead letters.

@@ -25,7 +25,12 @@ struct Produce: ToolCommand {
     @Argument(help: "The topic.")
     var topic: String
 
-    @Option(help: "The partition; without it the key decides, or each gets a batch in turn.")
+    @Option(
+        help: """
+            The partition; without it the key decides, or each that has a leader at the start gets \
+            a batch in turn.
+            """
+    )
     var partition: Int32?
 
     @Option(
@@ -72,8 +77,8 @@ struct Produce: ToolCommand {
     func perform() async throws {
         let losses = Losses()
         let (written, failure) = try await cluster.withClient("martlet-produce") { client in
-            let count = try await client.describe(topic: topic).partitions.count
-            if let partition, partition < 0 || partition >= Int32(count) {
+            let partitions = try await client.describe(topic: topic).partitions
+            if let partition, partition < 0 || partition >= Int32(partitions.count) {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: partition)
             }
             var options = ProducerOptions()
@@ -84,7 +89,7 @@ struct Produce: ToolCommand {
             options.linger = .milliseconds(5)
             options.deliveryTimeout = client.options.deadline
             let producer = await Producer(client, options: options) { losses.take($1) }
-            var source = LineSource(makeRecord: recordMaker(partitions: Int32(count)))
+            var source = LineSource(makeRecord: recordMaker(for: partitions))
             while let records = source.next() {
                 losses.tellFirst()
                 try await producer.send(records)
@@ -107,7 +112,11 @@ struct Produce: ToolCommand {
     }
 
     /// Turns lines into records.
-    private func recordMaker(partitions: Int32) -> LineSource.Maker {
+    private func recordMaker(for all: [PartitionDescription]) -> LineSource.Maker {
+        let partitions = Int32(all.count)
+        // A record without a key can go anywhere, so it need not wait for a leader.
+        let led = all.filter { $0.leader >= 0 }
+        let usable = (led.isEmpty ? all : led).map(\.id)
         let separator = keySeparator.map { Array($0.utf8) }
         let headers = header.map { text in
             let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -115,7 +124,7 @@ struct Produce: ToolCommand {
         }
         var random = SystemRandomNumberGenerator()
         var spread = PartitionSpread(
-            partitions: partitions,
+            partitions: Int32(usable.count),
             batchSize: batchSize,
             using: &random
         )
@@ -129,7 +138,7 @@ struct Produce: ToolCommand {
             let place =
                 partition
                 ?? key.map { KeyPartitioner.partition(forKey: $0, of: partitions) }
-                ?? spread.next(value.count)
+                ?? usable[Int(spread.next(value.count))]
             return OutgoingRecord(
                 partition: PartitionName(topic, place),
                 key: key,
