@@ -1,4 +1,5 @@
 import ClusterHarness
+import Glibc
 import KafkaClient
 import Model
 import Testing
@@ -24,6 +25,7 @@ extension ClusterTests {
                     try await pair.giveUpTopic()
                     try await pair.lackTopicAndGroup()
                     try await pair.lackSetting()
+                    try await pair.lackLeader()
                     await pair.source.close()
                     await pair.target.close()
                 }
@@ -134,6 +136,24 @@ private struct Pair {
         }
         _ = try await topics.look()
         #expect(topics.lacking.isEmpty)
+    }
+
+    /// Partitions that have got no leader in time are left out, and named.
+    func lackLeader() async throws {
+        try await old.succeed("topic", "create wide --partitions 8")
+        var topics = topics("wide")
+        _ = try await topics.look()
+        func lost() async throws -> Int {
+            try await target.describe(topic: "wide").partitions.count { $0.leader < 0 }
+        }
+        new.broker(2).send(SIGKILL)
+        try await eventually("leaders are gone", within: .seconds(60)) { try await lost() > 0 }
+        #expect(try await topics.look().partitions.count == 8)
+        topics.hasWaitedForLeaders = true
+        for _ in 0..<2 {
+            let count = try await topics.look().partitions.count
+            #expect(count < 8 && topics.lacking.count == 8 - count)
+        }
     }
 
     /// What is not copied makes the status 1, and records that were here before are told of.

@@ -47,7 +47,8 @@ struct Mirror: ToolCommand {
 
             A named topic that does not exist there is told of, and so are topics, settings and \
             offsets of groups that this cluster does not take. The rest is copied; with --exit \
-            the status is then 1.
+            the status is then 1. A partition that gets no leader within --timeout is left out \
+            until it has one; with --exit it ends the mirror.
             """
     )
 

@@ -89,6 +89,9 @@ struct MirrorLoop {
                 found = try await lookAgain()
             } catch let error as KafkaClientError where !endsWhenCopied && error.isPassing {
                 Terminal.say("martlet mirror: \(error); it goes on as soon as possible")
+                if case .refused(.leaderNotAvailable, _) = error {
+                    topics.hasWaitedForLeaders = true
+                }
                 found = try await lookAgain()
             }
         }
@@ -136,7 +139,7 @@ struct MirrorLoop {
                 Terminal.say("martlet mirror: \(error)")
                 continue
             }
-            guard topics.givenUp.isEmpty else {
+            guard topics.givenUp.isEmpty || !topics.leaderless.isEmpty else {
                 throw ToolFailure(.refused, "no topic is left that can be copied")
             }
         }

@@ -32,11 +32,16 @@ struct MirroredTopics {
     private var postponed: [String: String] = [:]
     /// The settings there that were refused here, by the name of the topic.
     private var refused: [String: [String: String]] = [:]
+    /// The partitions that are left out until they have a leader in both clusters.
+    private(set) var leaderless: Set<PartitionName> = []
+    /// Whether the next look leaves out more of them; otherwise an election is waited for.
+    var hasWaitedForLeaders = false
 
-    /// The topics and settings that are not copied now, for whatever reason.
+    /// The topics, partitions and settings that are not copied now, for whatever reason.
     var lacking: [String] {
         let settings = refused.flatMap { topic, all in all.keys.map { "\($0) of '\(topic)'" } }
-        return givenUp.union(postponed.keys).sorted() + settings.sorted()
+        let partitions = leaderless.map { "\($0)" }.sorted()
+        return givenUp.union(postponed.keys).sorted() + partitions + settings.sorted()
     }
 
     init(
@@ -61,7 +66,10 @@ struct MirroredTopics {
     mutating func look() async throws(KafkaClientError) -> Found {
         let there = try await lookThere()
         let names = there.map(\.name)
-        guard !names.isEmpty else { return Found() }
+        guard !names.isEmpty else {
+            leaderless = []
+            return Found()
+        }
         let cluster = try await target.describe(topics: names)
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var new: [String] = []
@@ -81,7 +89,22 @@ struct MirroredTopics {
             found.sourceIDs[topic.name] = topic.id
             found.targetIDs[topic.name] = ids[topic.name] ?? .zero
         }
+        leaveOutLeaderless(of: there + made, from: &found)
         return found
+    }
+
+    /// Takes out the partitions that would keep all others from being copied.
+    private mutating func leaveOutLeaderless(of both: [TopicDescription], from found: inout Found) {
+        let all = both.flatMap { topic in
+            topic.partitions.filter { $0.leader < 0 }.map { PartitionName(topic.name, $0.id) }
+        }
+        var now = Set(all).intersection(found.partitions)
+        if !hasWaitedForLeaders { now.formIntersection(leaderless) }
+        for name in found.partitions where now.contains(name) && !leaderless.contains(name) {
+            Terminal.say("martlet mirror: \(name) is not copied for now: no leader here or there")
+        }
+        (leaderless, hasWaitedForLeaders) = (now, false)
+        found.partitions.removeAll { now.contains($0) }
     }
 
     /// The chosen topics that can be read there; the others are postponed.
