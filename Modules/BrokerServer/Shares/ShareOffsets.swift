@@ -94,6 +94,13 @@ final class ShareOffsets {
             }
         }
         guard let leader = broker.leaders.leader(of: question.group)?.node.broker else {
+            // No election can help, and a view of the whole cluster would time out for this one.
+            let metadata = broker.metadata
+            if question.action == .describe, let info = metadata.partition(of: question.group),
+                !info.canHaveLeader(isLive: { metadata.isAt($0) })
+            {
+                return completion(ShareOffsetAnswer(.leaderNotAvailable))
+            }
             return answered(nil)
         }
         guard leader != broker.options.brokerID else {

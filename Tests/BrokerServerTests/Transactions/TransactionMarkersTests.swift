@@ -182,6 +182,20 @@ import Testing
         stage.manual.close()
     }
 
+    @Test func `a share group is described at once where no leader can come`() throws {
+        let stage = try Stage()
+        let broker = stage.manual.broker
+        let controller = try #require(broker.controllers as? TestController)
+        let epoch = try #require(broker.metadata.broker(2)).registrationEpoch
+        controller.commit(.brokerOffline(BrokerRun(broker: 2, registrationEpoch: epoch)))
+        let group = try #require(broker.metadata.partition("far", 0)).group
+        let question = ShareOffsetQuestion(group: group, shareGroup: "g", action: .describe)
+        var errors: [KafkaError] = []
+        broker.shareOffsets.ask([question]) { errors = $0.map(\.error) }
+        #expect(errors == [.leaderNotAvailable])
+        stage.manual.close()
+    }
+
     @Test func `questions with long texts do not make a call too large for all`() {
         let loop = EmbeddedEventLoop()
         var counts: [Int] = []
