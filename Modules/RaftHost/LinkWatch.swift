@@ -4,7 +4,7 @@ public struct PeerTraffic: Sendable {
     public var sent = 0
     /// The bytes that have come from it; a new stream begins at 0.
     public var received = 0
-    /// Whether much waits for it on the live lane now.
+    /// Whether much waits for it on the live lane now, because of the network.
     public var isBackedUp = false
 
     /// No traffic.
@@ -68,7 +68,7 @@ struct LinkWatch {
     {
         var (sent, mostReceived) = (0, 0)
         for (peer, now) in new {
-            // A peer that takes nothing at all is stopped or cut off: that measures no link.
+            // A peer that takes nothing at all is cut off: that measures no link.
             guard let before = old[peer], now.sent > before.sent || !now.isBackedUp else {
                 return false
             }

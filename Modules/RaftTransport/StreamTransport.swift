@@ -154,7 +154,7 @@ public final class StreamTransport: RaftSender {
         var peers: [Int32: PeerTraffic] = [:]
         for live in outgoing.values where live.key.lane == .live && live.isOpen {
             var traffic = PeerTraffic()
-            traffic.isBackedUp = live.countQueuedBytes() >= options.congestionBytes
+            traffic.isBackedUp = live.waitsForNetwork
             for lane in RaftLane.allCases {
                 let key = StreamKey(peer: live.key.peer, lane: lane)
                 traffic.sent += outgoing[key]?.countSentBytes() ?? 0

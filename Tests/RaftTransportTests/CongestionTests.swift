@@ -82,6 +82,28 @@ import Testing
         try await server.close()
     }
 
+    @Test func `a peer that does not read is no slow network`() async throws {
+        let (server, _) = try await Self.server(reading: .catchUp)
+        let first = try await Node(1) { $0.silenceMax = .seconds(600) }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        try await eventually("much waits, but not for the network") {
+            try await first.on { parts in
+                guard parts.transport.queuedBytes(of: 2) < 2 << 20 else {
+                    return parts.transport.traffic()[2]?.isBackedUp == false
+                }
+                var message = Messages.append([try Messages.batchPayload(bytes: 200_000)], index: 1)
+                (message.from, message.to) = (from, to)
+                parts.transport.send(1001, message, chain: nil, on: .live)
+                parts.transport.flush()
+                return false
+            }
+        }
+        try await first.stop()
+        try await server.close()
+    }
+
     @Test func `heartbeats and votes pass the entries that wait for a slow network`() async throws {
         let (server, passed) = try await Self.server(reading: .catchUp)
         let first = try await Node(1) { options in

@@ -66,6 +66,24 @@ final class PeerStream {
         return writtenBytes - channelBytes
     }
 
+    /// Whether much waits for the network, and not for a peer that is too busy to read.
+    ///
+    /// Such a peer's kernel acknowledges all and then takes no more, so no packet is on its way.
+    var waitsForNetwork: Bool {
+        guard case .open(let channel) = state, let socket = channel as? any SocketOptionProvider,
+            countQueuedBytes() >= transport.options.congestionBytes
+        else { return false }
+        // The first eight words of Linux's `tcp_info`; word 6 is `tcpi_unacked`.
+        let info: EventLoopFuture<SIMD8<UInt32>> = socket.unsafeGetSocketOption(
+            level: .tcp,
+            name: NIOBSDSocket.Option(rawValue: TCPOption.info)
+        )
+        var packets: UInt32 = 0
+        // On the channel's own loop the answer comes at once.
+        info.assumeIsolated().whenSuccess { packets = $0[6] }
+        return packets > 0
+    }
+
     /// Whether the network has lately taken much less than was sent.
     ///
     /// It holds for a while, since the kernel still has megabytes when nothing waits here any more.
@@ -322,5 +340,6 @@ private enum TCPOption {
     static let keepIdle: CInt = 4
     static let keepInterval: CInt = 5
     static let keepCount: CInt = 6
+    static let info: CInt = 11
     static let userTimeout: CInt = 18
 }
