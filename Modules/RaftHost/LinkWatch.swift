@@ -28,9 +28,9 @@ struct LinkWatch {
     static let lookTicks: UInt64 = 10
     /// Over so many seconds the links are compared.
     static let compareSeconds = 3
-    /// So long it goes on leaving when nothing waits any more: the kernel still has megabytes.
+    /// It goes on leaving so long after nothing waits any more: the kernel still has megabytes.
     static let drainSeconds = 10
-    /// It gives up leaving after so long, since clients cannot write meanwhile.
+    /// After so long of leaving, the link is judged anew, since clients cannot write meanwhile.
     static let leaveSecondsMax = 60
     /// So long after it was found slow, the link gets another try.
     static let waitSeconds = 300

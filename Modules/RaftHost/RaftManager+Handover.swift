@@ -22,7 +22,7 @@ extension RaftManager {
     /// Whether another replica could lead a group that is led here, and as well as this one.
     ///
     /// It votes, answers, has room for clients' records, and none of its entries is damaged as far
-    /// as is known here.
+    /// as is known here. Nor has it lately declined to lead.
     /// - Parameter mark: the entry that it must have got.
     public func couldLead(_ node: NodeID, _ replica: Replica, from mark: LogIndex) -> Bool {
         eventLoop.preconditionInEventLoop()

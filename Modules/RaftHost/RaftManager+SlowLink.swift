@@ -4,7 +4,7 @@ import Synchronization
 
 // Heartbeats pass the entries that wait for a slow link, so nobody would elect another leader.
 extension RaftManager {
-    /// So often the others are told, who remember it for 50 s: every 10 s.
+    /// The others are told every 10 s; they remember it for 50 s.
     private static let slowLinkTellTicks: UInt64 = 100
 
     /// Keeps leaderships away while this daemon's link counts as slow; done at every tick.

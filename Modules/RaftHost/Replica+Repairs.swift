@@ -42,7 +42,7 @@ struct Repairs {
     /// Whether the refusal of another replica's records was logged; false once some are taken.
     var hasToldOfRefusal = false
 
-    /// When other replicas have asked here for entries that are damaged there; the manager's ticks.
+    /// When other replicas have asked for damaged entries, or declined to lead; in ticks.
     var asked: [NodeID: UInt64] = [:]
 
     /// Ticks for which a leader that cannot go on keeps silent, so that another one is elected.

@@ -116,7 +116,7 @@ enum PreferredElection {
             if isOver(transfer, broker) { return (place, .none, "") }
             let message = """
                 broker \(transfer.successor.broker) has not taken over in time: it may be behind \
-                or damaged, or its disk is full
+                or damaged, or have a full disk or a slow network link
                 """
             return (place, error, message)
         }
