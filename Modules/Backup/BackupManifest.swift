@@ -37,8 +37,9 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         ///
         /// By it the next run finds out whether other records have got the offsets of these.
         public var epoch: Int32?
-        /// Set if the last run got no answer of its leader, so that its real end is not known: when
-        /// the run began that came before the first such one, in milliseconds since 1970.
+        /// Set while runs leave it out for lack of a leader, so that its real end is not known.
+        ///
+        /// It is the start of the last run before these, in milliseconds since 1970.
         public var missedSince: Int64?
         /// The files, in the order of their offsets.
         public var files: [File] = []

@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 
 extension TLSMaterial {
-    /// Why two daemons with these files would refuse each other, if as untrusted or as weak.
+    /// Why two daemons with these files would refuse each other: untrusted or weak; else nil.
     ///
     /// They shake hands in memory, so the library judges just as it would between machines. The
     /// list of revoked certificates is left out: a daemon has to take one that names its own.

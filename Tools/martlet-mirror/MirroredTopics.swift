@@ -34,7 +34,7 @@ struct MirroredTopics {
     private var refused: [String: [String: String]] = [:]
     /// The partitions that are left out until they have a leader in both clusters.
     private(set) var leaderless: Set<PartitionName> = []
-    /// Whether the next look leaves out more of them; otherwise an election is waited for.
+    /// Whether a wait for leaders has failed; only then does the next look leave out more.
     var hasWaitedForLeaders = false
 
     /// The topics, partitions and settings that are not copied now, for whatever reason.

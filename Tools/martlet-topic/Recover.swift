@@ -164,7 +164,7 @@ struct Recover: ToolCommand {
         return values
     }
 
-    /// A broker with many shards passes on four questions at a time: more might time out there.
+    /// Two rounds for a broker that passes on four questions at a time; a third might time out.
     private static let sideBySideMax = 8
 
     /// The partitions that are named, or those of a topic that have no leader; each of them once.
