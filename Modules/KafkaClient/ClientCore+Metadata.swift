@@ -86,7 +86,8 @@ extension ClientCore {
         _ completion: @escaping Completion<BrokerConnection>
     ) {
         guard let address = leader(of: name) else {
-            return completion(.failure(.refused(.leaderNotAvailable, message: nil)))
+            let message = "no leader of partition \(name) is known"
+            return completion(.failure(.refused(.leaderNotAvailable, message: message)))
         }
         connection(to: address, completion)
     }

@@ -154,6 +154,8 @@ private struct Pair {
             let count = try await topics.look().partitions.count
             #expect(count < 8 && topics.lacking.count == 8 - count)
         }
+        let read = try await new.attempt("consume", "wide --exit --timeout 3")
+        #expect(read.errors.contains("partition wide-"), "\(read.report)")
     }
 
     /// What is not copied makes the status 1, and records that were here before are told of.
