@@ -50,7 +50,7 @@ struct Describe: ToolCommand {
                 }
                 reports.append(report)
             }
-            if export { return Self.export(reports) }
+            if export { return try Self.export(reports.flatMap(\.partitions)) }
             if output.isJSON(cluster) {
                 return try Terminal.put(json: reports.map(GroupInDetail.init))
             }
@@ -80,10 +80,19 @@ struct Describe: ToolCommand {
         }
     }
 
-    private static func export(_ reports: [GroupReport]) {
-        for partition in reports.flatMap(\.partitions) {
+    /// Prints the offsets that are known, and fails if these may not be all.
+    static func export(_ partitions: [GroupReport.Partition]) throws {
+        for partition in partitions {
             guard let committed = partition.committed else { continue }
             print("\(partition.name.topic),\(partition.name.partition),\(committed)")
+        }
+        let silent = partitions.filter(\.isSilent).map { "\($0.name)" }
+        guard silent.isEmpty else {
+            throw ToolFailure(
+                .unreachable,
+                "the list is not whole: no answer from \(silent.joined(separator: ", "))",
+                advice: "`martlet cluster status` shows which partitions have no leader."
+            )
         }
     }
 

@@ -135,6 +135,10 @@ struct Reset: ToolCommand {
         var names: Set<PartitionName> = []
         if case .offsets(let offsets) = target {
             names = Set(offsets.keys)
+        } else if places.isEmpty, kind == .share {
+            // Only its leader knows whether the group has begun to read a partition.
+            let (offsets, silent) = try await client.shareOffsetsAndGaps(ofGroup: name)
+            names = silent.union(offsets.keys)
         } else if places.isEmpty {
             names = Set(try await client.positions(ofGroup: name, kind: kind).keys)
         }
