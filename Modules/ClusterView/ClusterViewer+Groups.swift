@@ -78,7 +78,8 @@ extension ClusterViewer {
         }
         var state = GroupState(listed: ListedGroup(group), members: group.members)
         if group.kind == .share {
-            let offsets = try await client.shareOffsets(ofGroup: name)
+            let (offsets, silent) = try await client.shareOffsetsAndGaps(ofGroup: name)
+            state.silent = silent
             state.positions = offsets.mapValues(\.start)
             state.shareLags = offsets.compactMapValues(\.lag)
         } else {

@@ -42,8 +42,8 @@ extension ClusterViewer {
         _ span: HistorySpan,
         _ survey: Survey
     ) async throws(KafkaClientError) -> History {
-        let positions = try await state(of: group, kind: nil, survey).positions
-        let lags = LagSeries(group: group, Array(positions.keys)) {
+        let found = try await state(of: group, kind: nil, survey)
+        let lags = LagSeries(group: group, Array(found.silent.union(found.positions.keys))) {
             survey.topic($0)?.partitions.count
         }
         let brokers = survey.cluster.brokers

@@ -17,6 +17,8 @@ struct GroupState: Sendable {
     var positions: [PartitionName: Int64] = [:]
     /// The lag as a share group's leaders count it: records behind the position may be done.
     var shareLags: [PartitionName: Int64] = [:]
+    /// A share group's partitions whose leaders, which alone know the position, have not answered.
+    var silent: Set<PartitionName> = []
     var starts: [PartitionName: Int64] = [:]
     var ends: [PartitionName: Int64] = [:]
     /// The partitions in which retention will soon delete what it has not read.
@@ -24,7 +26,7 @@ struct GroupState: Sendable {
 
     /// The partitions that it reads or has a position in.
     var names: Set<PartitionName> {
-        Set(positions.keys).union((members ?? []).flatMap(\.partitions))
+        silent.union(positions.keys).union((members ?? []).flatMap(\.partitions))
     }
 
     /// Records that are deleted are not counted: the group cannot read them any more.
@@ -43,12 +45,14 @@ struct GroupState: Sendable {
         guard names.contains(where: { $0.topic == topic }) else { return nil }
         var part = self
         part.positions = positions.filter { $0.key.topic == topic }
+        part.silent = silent.filter { $0.topic == topic }
         part.endangered = endangered.filter { $0.topic == topic }
         return part
     }
 
     var summary: GroupSummary {
         let lags = positions.keys.compactMap(lag)
+        let isWhole = silent.isEmpty && lags.count == positions.count
         return GroupSummary(
             name: listed.name,
             kind: listed.kind.rawValue,
@@ -57,7 +61,7 @@ struct GroupState: Sendable {
             members: members?.count,
             topics: Array(Set(names.map(\.topic)).sorted().prefix(10)),
             // A part of the sum would look as if the group had caught up.
-            lag: lags.isEmpty || lags.count < positions.count ? nil : lags.reduce(0, &+),
+            lag: lags.isEmpty || !isWhole ? nil : lags.reduce(0, &+),
             warning: warning
         )
     }

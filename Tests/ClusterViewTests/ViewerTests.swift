@@ -62,6 +62,9 @@ import Testing
         #expect(state.reading("other") == nil)
         state.positions[PartitionName("leaderless", 0)] = 3
         #expect(state.summary.lag == nil && state.reading("t")?.summary.lag == 60)
+        (state.positions, state.silent) = ([name: 10], [PartitionName("leaderless", 0)])
+        #expect(state.summary.lag == nil && state.reading("t")?.summary.lag == 60)
+        #expect(state.names.count == 2)
     }
 
     @Test func `records near their end threaten only who has not read them`() {
