@@ -11,6 +11,13 @@ extension ClusterTests {
     /// What a mirror meets when it runs for long.
     @Suite("A mirror under failures")
     struct MirrorFailureTests {
+        @Test func `only groups without a coordinator are passed over`() {
+            let lost = ["a", "b", "c"].filter {
+                MirroredGroups.lacksCoordinator($0, leaders: [1, 2, -1])
+            }
+            #expect(lost == ["b"] && !MirroredGroups.lacksCoordinator("b", leaders: []))
+        }
+
         @Test func `a mirror loses nothing when topics fail or change`() async throws {
             var (one, two) = (ClusterShape(), ClusterShape())
             (one.brokers, two.brokers, two.brokersLater) = (1, 2, 1)

@@ -12,6 +12,8 @@ struct MirroredGroups {
     private var refusals: [String: String] = [:]
     /// Whether groups may have been missing in the list of the other cluster.
     private var hasGap = false
+    /// Whether a coordinator here was waited for in vain, and may still be missing.
+    private var missesCoordinator = false
     /// The ids of the topics here to which the records were copied.
     var topicIDs: [String: UniqueID] = [:]
 
@@ -37,6 +39,7 @@ struct MirroredGroups {
         looksForGap: Bool = false
     ) async throws(KafkaClientError) {
         let groups = try await list(looksForGap: looksForGap || hasGap)
+        let homes = try await homesInDoubt()
         var reasons: [String: String] = [:]
         for group in groups where group.kind != .share {
             var wanted: [PartitionName: GroupOffset] = [:]
@@ -44,7 +47,11 @@ struct MirroredGroups {
                 wanted[name] = progress[name]?.translate(committed, ofGroup: group.name)
             }
             guard !wanted.isEmpty else { continue }
-            for (name, present) in try await target.offsets(ofGroup: group.name) {
+            if Self.lacksCoordinator(group.name, leaders: homes) {
+                reasons[group.name] = tell("it has no coordinator now", of: group.name)
+                continue
+            }
+            for (name, present) in try await offsetsHere(of: group.name) {
                 let reached = max(present.offset, known[group.name]?[name] ?? -1)
                 guard let offset = wanted[name]?.offset, offset <= reached else { continue }
                 // When half messages are sent later than the other letters, only the note moves.
@@ -58,11 +65,46 @@ struct MirroredGroups {
             }
             wanted = try await withoutReplacedTopics(wanted)
             guard let error = try await commit(wanted, to: group.name) else { continue }
-            reasons[group.name] = "\(error)"
-            guard refusals[group.name] != "\(error)" else { continue }
-            Terminal.say("martlet mirror: group '\(group.name)' takes no offsets here: \(error)")
+            reasons[group.name] = tell("\(error)", of: group.name)
         }
         refusals = reasons
+    }
+
+    /// Says why a group takes no offsets, unless that was said the last time; gives the reason.
+    private func tell(_ reason: String, of group: String) -> String {
+        if refusals[group] != reason {
+            Terminal.say("martlet mirror: group '\(group)' takes no offsets here: \(reason)")
+        }
+        return reason
+    }
+
+    private mutating func offsetsHere(
+        of group: String
+    ) async throws(KafkaClientError) -> [PartitionName: GroupOffset] {
+        do throws(KafkaClientError) {
+            return try await target.offsets(ofGroup: group)
+        } catch {
+            missesCoordinator = true
+            throw error
+        }
+    }
+
+    /// The leaders of the offsets topic here, in order, while a coordinator is missed; else none.
+    private mutating func homesInDoubt() async throws(KafkaClientError) -> [Int32] {
+        guard missesCoordinator else { return [] }
+        let topic = try await target.describe(topics: [TopicName.consumerOffsets.text]).topics.first
+        let leaders = (topic?.partitions ?? []).map(\.leader)
+        missesCoordinator = leaders.contains { $0 < 0 }
+        return leaders
+    }
+
+    /// Whether a group's partition has no leader; asking would cost a timeout for each group.
+    ///
+    /// - Source: Kafka chooses it by `Utils.abs(name.hashCode()) % count`.
+    static func lacksCoordinator(_ group: String, leaders: [Int32]) -> Bool {
+        guard !leaders.isEmpty else { return false }
+        let hash = group.utf16.reduce(Int32(0)) { $0 &* 31 &+ Int32($1) }
+        return leaders[hash == .min ? 0 : Int(hash.magnitude) % leaders.count] < 0
     }
 
     /// Leaves out topics that are new here: with an offset of the old one a group skips records.
