@@ -26,7 +26,12 @@ final class ChainCheck {
 
     func judge(_ shown: [NIOSSLCertificate], _ result: EventLoopPromise<NIOSSLVerificationResult>) {
         var subject: String { shown.first.map(CertificateSummary.init)?.subject ?? "" }
-        switch verifier.verify(shown.map(\.bytes), isServer: isOfServer) {
+        // Others may be left out, but none must take the place of the one whose key is proved.
+        guard let own = shown.first?.bytes, CertificateScreen.passes(own) else {
+            return result.succeed(.failed)
+        }
+        let others = shown.dropFirst().map(\.bytes).filter(CertificateScreen.passes)
+        switch verifier.verify([own] + others, isServer: isOfServer) {
         case .trusted(let serials):
             guard let listed = serials.map(SerialNumber.text).first(where: revoked.contains) else {
                 return result.succeed(.certificateVerified)

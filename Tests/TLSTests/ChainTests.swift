@@ -2,8 +2,10 @@ import Certificates
 import Foundation
 import NIOCore
 import NIOEmbedded
-import TLS
+import NIOSSL
 import Testing
+
+@testable import TLS
 
 @Suite struct ChainTests {
     private let folder: CertificateFolder
@@ -11,11 +13,17 @@ import Testing
     init() throws { folder = try CertificateFolder() }
 
     /// Has openssl make what our own authorities cannot; each of them may sign others.
-    private func make(_ name: String, _ serial: Int, by signer: String?, bits: Int? = nil) throws {
+    private func make(
+        _ name: String,
+        _ serial: Int,
+        by signer: String?,
+        bits: Int? = nil,
+        _ options: String = ""
+    ) throws {
         let key = bits.map { "rsa:\($0)" } ?? "ec -pkeyopt ec_paramgen_curve:P-256"
         let script = """
             cd '\(folder.file(""))' && openssl req -x509 -nodes -newkey \(key) -subj /CN=\(name) \
-            -set_serial \(serial) -keyout \(name).key -out \(name).crt 2>/dev/null \
+            -set_serial \(serial) -keyout \(name).key -out \(name).crt \(options) 2>/dev/null \
             \(signer.map { "-CA \($0).crt -CAkey \($0).key && cat \($0).crt >>\(name).crt" } ?? "")
             """
         let shell = try Process.run(URL(fileURLWithPath: "/bin/sh"), arguments: ["-c", script])
@@ -62,6 +70,18 @@ import Testing
             try make("of-\(signer)", 6, by: signer)
             try expect("of-\(signer)", reason)
         }
+    }
+
+    @Test(arguments: [
+        ("-addext crlDistributionPoints=URI:http://a/,URI:http://b/", true),
+        ("-addext 2.5.29.31=DER:300c3004a002a1003004a002a100", false),
+        ("-addext 2.5.29.31=DER:30803004a002a1003004a002a1000000", false),
+        ("-pkeyopt ec_param_enc:explicit", false),
+    ])
+    func `what takes long to read is kept from libcrypto`(options: String, passes: Bool) throws {
+        try make("odd", 1, by: nil, options)
+        let shown = try NIOSSLCertificate.fromPEMFile(folder.file("odd.crt"))
+        #expect(shown.map { CertificateScreen.passes($0.bytes) } == [passes])
     }
 
     @Test func `a short key is refused under an authority of our own, too`() throws {
