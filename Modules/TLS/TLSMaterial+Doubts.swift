@@ -80,9 +80,4 @@ extension NIOSSLCertificate {
     fileprivate var signerKeyID: ArraySlice<UInt8>? {
         values(of: "2.5.29.35")?.first { $0.tag == 0x80 }?.content
     }
-
-    /// Whether its path length is not 0, as it is in those of `martlet cert init`.
-    var maySignAuthorities: Bool {
-        values(of: "2.5.29.19")?.first { $0.tag == 0x02 }?.content != [0]
-    }
 }

@@ -17,7 +17,7 @@ final class TLSMaterial: Sendable {
     /// nil for those of the system.
     let authorities: [NIOSSLCertificate]?
     let revoked: Set<String>
-    /// nil where there is no own certificate, or no named authority may sign others.
+    /// nil where there is no own certificate, or no authority is named.
     let verifier: ChainVerifier?
     private let contexts = Mutex<[Purpose: NIOSSLContext]>([:])
 
@@ -35,7 +35,7 @@ final class TLSMaterial: Sendable {
             authorities = nil
         }
         revoked = if let path = files.revoked { try SerialNumber.list(path) } else { [] }
-        if let authorities, authorities.contains(where: \.maySignAuthorities) {
+        if let authorities {
             verifier = ChainVerifier(authorities: authorities.map(\.bytes))
         } else {
             verifier = nil

@@ -136,7 +136,10 @@ func connect(_ client: Side, _ server: Side) throws {
 }
 
 func settle(_ client: Side, _ server: Side) throws {
-    while try client.carry(to: server) || server.carry(to: client) {}
+    while try client.carry(to: server) || server.carry(to: client) {
+        // The library takes a verdict on a chain at the next turn of the loop.
+        server.channel.embeddedEventLoop.run()
+    }
 }
 
 @Suite struct TLSTests {
