@@ -81,6 +81,7 @@ final class TLSMaterial: Sendable {
             if let context = contexts[purpose] { return context }
             do {
                 let context = try NIOSSLContext(configuration: configuration(for: purpose))
+                HandshakeScreen.install(in: context)
                 contexts[purpose] = context
                 return context
             } catch {

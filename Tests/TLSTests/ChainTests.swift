@@ -84,6 +84,19 @@ import Testing
         #expect(shown.map { CertificateScreen.passes($0.bytes) } == [passes])
     }
 
+    @Test func `what takes long to read is kept from the TLS library`() throws {
+        try folder.write("revoked", "")
+        try make("ca", 1, by: nil)
+        try make("judge", 2, by: "ca")
+        try make("long", 3, by: "ca", "-addext 1.2.3=DER:" + String(repeating: "00", count: 33_000))
+        try expect("long", .other)
+        for (name, signer) in [("a", "ca"), ("b", "a"), ("c", "b")] {
+            try make(name, 4, by: signer, "-pkeyopt ec_paramgen_curve:P-224")
+        }
+        try make("slow", 5, by: "c")
+        try expect("slow", .other)
+    }
+
     @Test func `a short key is refused under an authority of our own, too`() throws {
         try folder.write("revoked", "")
         try folder.write("ca.key", folder.authority.key.pem)
