@@ -39,7 +39,9 @@ public struct TLSHandshakeError: Error, Hashable, Sendable, CustomStringConverti
 
     init(_ reason: Reason, detail: String = "") {
         self.reason = reason
-        self.detail = detail
+        // A stranger chooses the names in it, and they go to the journal.
+        let start = String(detail.unicodeScalars.prefix(500))
+        self.detail = start.utf8.count < detail.utf8.count ? start + "..." : detail
     }
 
     /// A sentence without a full stop: `the certificate has expired`.

@@ -97,6 +97,11 @@ import Testing
         try expect("slow", .other)
     }
 
+    @Test func `a long name is cut in the reason for a refusal`() {
+        let name = String(repeating: "\u{301}", count: 9000)
+        #expect(TLSHandshakeError(.certificateUntrusted, detail: name).detail.utf8.count == 1003)
+    }
+
     @Test func `a short key is refused under an authority of our own, too`() throws {
         try folder.write("revoked", "")
         try folder.write("ca.key", folder.authority.key.pem)
