@@ -1,4 +1,4 @@
-/// Tells the certificates that would keep libcrypto busy for seconds before it looks at a signature.
+/// Finds certificates that would keep libcrypto busy for seconds before it looks at a signature.
 ///
 /// Anybody can make and show them. What is not plain DER fails too: libcrypto may read more in it.
 enum CertificateScreen {
