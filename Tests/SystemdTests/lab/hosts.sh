@@ -152,7 +152,8 @@ section "a stop takes nobody's quorum: copies of their own"
 t "a topic of single copies is made" \
     on 1 martlet topic create single --partitions 3 --replication-factor 1
 t "a broker stops" on 3 systemctl stop brokerd
-has "another may stop, too" "$(on 1 martlet cluster can-stop 2)" "yes: no partition loses"
+has "another may stop, too" "$(on 1 martlet cluster can-stop 2)" \
+    "yes: no partition with three copies or more loses"
 t "it stops" on 2 systemctl stop brokerd
 eq "without waiting" "$(journal 2 -u brokerd -o cat -g 'waits')" ""
 t "host 2's starts" on 2 systemctl start brokerd
@@ -219,8 +220,9 @@ served_without() {
     ok "all partitions are written" $?
     wait_for 30 'witness=$(host_of 0 "$away"); [[ -n $witness && $witness != "$away" ]]'
     ok "orders-0 is led by host $witness" $?
-    wait_for 30 'status=$(on "$witness" martlet cluster status) && [[ $status == *" $away  (away) "* ]]'
-    has "martlet says who is away" "$status" " $away  (away)"
+    local row=" $away  10.77.0.$away:9092 (away)"
+    wait_for 30 'status=$(on "$witness" martlet cluster status) && [[ $status == *"$row"* ]]'
+    has "martlet says who is away" "$status" "$row"
     wait_for 30 'status=$(state "$witness" brokerd) && lacks_copies "$status"'
     ok "host $witness knows what it lacks: $status" $?
     echo "# longest time without an acknowledgement, of any partition: $(gap_since "$moment") ms"

@@ -41,7 +41,8 @@ make_host() {
 power_on() {
     local n
     for n; do
-        container 900 "$net-$n" "$run/$n" \
+        # A host that no section reboots has to last for the whole suite.
+        container 3600 "$net-$n" "$run/$n" \
             --network-namespace-path="/run/netns/$net-$n" --bind-ro="$packages:/srv" \
             --boot systemd.show_status=0 >>"$run/$n/out/console.log" 2>&1 &
         leader[n]=
