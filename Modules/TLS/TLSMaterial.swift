@@ -17,7 +17,7 @@ final class TLSMaterial: Sendable {
     /// nil for those of the system.
     let authorities: [NIOSSLCertificate]?
     let revoked: Set<String>
-    /// nil where there is no own certificate, or no authority is named.
+    /// nil where no authority is named.
     let verifier: ChainVerifier?
     private let contexts = Mutex<[Purpose: NIOSSLContext]>([:])
 
@@ -29,17 +29,8 @@ final class TLSMaterial: Sendable {
             throw .noKey(path: files.key)
         }
         self.key = key
-        if let path = files.authorities {
-            authorities = try Self.certificates(path)
-        } else {
-            authorities = nil
-        }
+        (authorities, verifier) = try Self.trust(files.authorities)
         revoked = if let path = files.revoked { try SerialNumber.list(path) } else { [] }
-        if let authorities {
-            verifier = ChainVerifier(authorities: authorities.map(\.bytes))
-        } else {
-            verifier = nil
-        }
         do { _ = try context(for: .server(.none, .tls12)) } catch {
             guard case .refused(let reason) = error else { throw error }
             guard reason.contains("failedToLoadPrivateKey") else { throw error }
@@ -49,8 +40,16 @@ final class TLSMaterial: Sendable {
 
     /// Reads the authorities of a client without a certificate.
     init(authorities path: String?) throws(TLSError) {
-        (chain, key, revoked, verifier) = ([], nil, [], nil)
-        if let path { authorities = try Self.certificates(path) } else { authorities = nil }
+        (chain, key, revoked) = ([], nil, [])
+        (authorities, verifier) = try Self.trust(path)
+    }
+
+    private static func trust(
+        _ path: String?
+    ) throws(TLSError) -> (authorities: [NIOSSLCertificate]?, verifier: ChainVerifier?) {
+        guard let path else { return (nil, nil) }
+        let authorities = try certificates(path)
+        return (authorities, ChainVerifier(authorities: authorities.map(\.bytes)))
     }
 
     /// Every certificate in a file.

@@ -31,6 +31,16 @@ import Testing
         try #require(shell.terminationStatus == 0)
     }
 
+    /// The verdict on each side's chain arrives in a later turn of the loop.
+    private func finishHandshake(_ client: Side, _ server: Side, on loop: EmbeddedEventLoop) throws
+    {
+        try connect(client, server)
+        for _ in 0..<2 {
+            loop.run()
+            try settle(client, server)
+        }
+    }
+
     /// Clients and servers have to come to the same verdict.
     private func expect(_ name: String, _ reason: TLSHandshakeError.Reason?) throws {
         let judge = try folder.identity("judge", revoked: "revoked")
@@ -43,11 +53,7 @@ import Testing
             let server = try Side(on: loop) {
                 try serving.addServer(to: $0, clients: .required, minimum: .tls13)
             }
-            try connect(client, server)
-            for _ in 0..<2 {
-                loop.run()
-                try settle(client, server)
-            }
+            try finishHandshake(client, server, on: loop)
             let seen = (calling === judge ? client : server).recorder
             #expect(seen.failures.first?.reason == reason, "\(name)")
             #expect((seen.established != nil) == (reason == nil), "\(name)")
@@ -70,6 +76,29 @@ import Testing
             try make("of-\(signer)", 6, by: signer)
             try expect("of-\(signer)", reason)
         }
+    }
+
+    @Test(arguments: [(2048, nil), (1024, TLSHandshakeError.Reason.certificateWeak)])
+    func `a client without a certificate judges chains in the same way`(
+        bits: Int,
+        reason: TLSHandshakeError.Reason?
+    ) throws {
+        try make("ca", 1, by: nil)
+        try make("between", 2, by: "ca", bits: bits)
+        try make("server", 3, by: "between")
+        let trust = try TLSTrust(authorities: folder.file("ca.crt"))
+        let identity = try folder.identity("server")
+        let loop = EmbeddedEventLoop()
+        let client = try Side(on: loop) {
+            try trust.addClient(to: $0, host: nil, checksHost: false)
+        }
+        let server = try Side(on: loop) {
+            try identity.addServer(to: $0, clients: .none, minimum: .tls13)
+        }
+        try finishHandshake(client, server, on: loop)
+        #expect(client.recorder.failures.first?.reason == reason)
+        #expect((client.recorder.established != nil) == (reason == nil))
+        loop.advanceTime(by: .minutes(1))
     }
 
     @Test(arguments: [
