@@ -51,7 +51,13 @@ public struct EventKind: Sendable {
                 .brokerOffline: "brokerOffline", .brokerStopped: "brokerStopped",
             ]
         )
-        + kinds(.daemons, [.clusterMismatch: "clusterMismatch", .brokerRefused: "brokerRefused"])
+        + kinds(
+            .daemons,
+            [
+                .clusterMismatch: "clusterMismatch", .brokerRefused: "brokerRefused",
+                .linkSlow: "linkSlow",
+            ]
+        )
         + kinds(
             .changes,
             [

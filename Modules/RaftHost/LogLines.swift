@@ -77,7 +77,8 @@ enum LogLines {
                 """
                 Handing leaderships over: the network link from here is full, and carries far \
                 less than a peer sends. See A SLOW NETWORK in martlet-operations(7)
-                """
+                """,
+                metadata: ["message-id": "\(MessageID.linkSlow)"]
             )
         case .waiting: break
         case .sound: logger.notice("Taking leaderships again: the network link gets another try")

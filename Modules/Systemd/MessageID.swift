@@ -119,6 +119,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let entryLost = MessageID("d29730576355487ea2a3eb91017e07a5")
     /// A sync of the data directory takes long.
     public static let diskSlow = MessageID("35ad8fee60444bc4afc38f59e3dead54")
+    /// A broker hands its leaderships over, because its network link is slow.
+    public static let linkSlow = MessageID("422db2445bc840f38cb00b842eb8e546")
     /// The disk of the data directory is nearly full.
     public static let diskLow = MessageID("594826d7d7fb479c86a961f429e7f27f")
     /// The disk is full: clients' records are refused.
@@ -174,7 +176,7 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         raftGroupKept, reassignmentStarted, reassignmentFinished, replicaReplaced,
         partitionRecovered, leaderElected,
         leaderLost, quorumLost, logTruncated, replicaSuspect, logFileDamaged, entryDamaged,
-        entryRepaired, entryMended, entryLost, diskSlow, diskLow, diskFull, diskHasRoom,
+        entryRepaired, entryMended, entryLost, diskSlow, linkSlow, diskLow, diskFull, diskHasRoom,
         directoryMissing, transactionHangs, transactionEnded, troubleBegan,
         messagesNotRead, unitNotStarted, messageRejected, messageLockLost,
         messagesWait, halfMessageDecided,

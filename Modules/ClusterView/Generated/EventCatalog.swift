@@ -269,6 +269,12 @@ Subject: A sync of the data directory takes long
 Producers with acks=all wait for every sync. Check what else uses the disk (iostat -x 1; iotop),
 and the disk itself (dmesg; smartctl -a). The metric martlet_wal_sync_duration_seconds shows how
 long syncs take. One of 20 seconds and more counts as a hang.
+-- 422db2445bc840f38cb00b842eb8e546
+Subject: A broker's network link is slow
+Records wait for the network on their way from this broker, and another broker sends far more. So
+this one hands its leaderships over. Its partitions refuse new records until those that wait have
+crossed the link. Check the link's speed and errors (ethtool; ip -s link), and what else uses it.
+After about six minutes the broker gets its leaderships back, for another try.
 -- 594826d7d7fb479c86a961f429e7f27f
 Subject: The disk of the data directory is nearly full
 Everything still works. Below disk_full_percent the daemon refuses clients' records, until there is
