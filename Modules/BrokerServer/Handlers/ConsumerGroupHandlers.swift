@@ -150,33 +150,28 @@ enum ConsumerGroupHandlers {
     ) throws(KafkaCodecError) {
         let body = try DeleteGroupsRequest(reading: &reader, version: request.version)
         let groups = body.groupsNames.once(by: \.self)
-        var codes: [String: Int16] = [:]
-        func answer() {
+        let pending = PendingAnswers<Int16>(count: groups.count) { codes in
             var response = DeleteGroupsResponse()
-            response.results = groups.map { id in
+            response.results = zip(groups, codes).map { id, code in
                 var one = DeleteGroupsResponse.DeletableGroupResult()
                 one.groupId = id
-                one.errorCode = codes[id] ?? KafkaError.unknownServerError.rawValue
+                one.errorCode = code
                 return one
             }
             request.answer { response.write(to: &$0, version: request.version) }
         }
-        guard !groups.isEmpty else { return answer() }
-        func settle(_ id: String, _ code: Int16) {
-            codes[id] = code
-            if codes.count == groups.count { answer() }
-        }
-        for id in groups {
+        for (place, id) in groups.enumerated() {
             guard request.allows(.delete, .group(id)) else {
-                settle(id, KafkaError.groupAuthorizationFailed.rawValue)
+                pending.settle(place, KafkaError.groupAuthorizationFailed.rawValue)
                 continue
             }
             broker.ask(broker.shard(coordinating: id)) { broker, answer in
                 broker.shard.coordinator.deleteGroup(id, answer: answer)
             } then: {
-                settle(id, $0)
+                pending.settle(place, $0)
             }
         }
+        pending.started()
     }
 
     static func describeGroups(

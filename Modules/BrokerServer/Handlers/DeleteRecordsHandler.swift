@@ -8,13 +8,17 @@ import NIOCore
 ///
 /// It is answered when a majority has it, and every replica follows.
 enum DeleteRecordsHandler {
+    /// The longest wait, whatever the request asks for; milliseconds.
+    private static let timeoutMax: Int32 = 60_000
+
     static func handle(
         _ broker: Broker,
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         let body = try DeleteRecordsRequest(reading: &reader, version: request.version)
-        let pending = PendingDeleteRecords(broker, request, body)
+        let count = body.topics.reduce(0) { $0 + $1.partitions.count }
+        let pending = PendingAnswers<Result>(count: count) { respond(request, body, $0) }
         let client = (request.principal, request.connection.peer)
         var place = 0
         for topic in body.topics {
@@ -43,7 +47,11 @@ enum DeleteRecordsHandler {
                 place += 1
             }
         }
-        pending.started()
+        pending.started(
+            atMost: .milliseconds(Int64(max(0, min(body.timeoutMs, timeoutMax)))),
+            on: broker.eventLoop,
+            late: Result(error: .requestTimedOut)
+        )
     }
 
     /// What one partition answers.
@@ -81,68 +89,27 @@ enum DeleteRecordsHandler {
             )
         }
     }
-}
 
-/// A DeleteRecords request whose partitions answer one by one, or not in time.
-final class PendingDeleteRecords {
-    private let broker: Broker
-    private let request: KafkaRequest
-    private let body: DeleteRecordsRequest
-    private var answers: [DeleteRecordsHandler.Result?]
-    private var missing: Int
-    private var isStarted = false
-    private var deadline: Scheduled<Void>?
-
-    /// The longest wait, whatever the request asks for; milliseconds.
-    private static let timeoutMax: Int32 = 60_000
-
-    init(_ broker: Broker, _ request: KafkaRequest, _ body: DeleteRecordsRequest) {
-        self.broker = broker
-        self.request = request
-        self.body = body
-        missing = body.topics.reduce(0) { $0 + $1.partitions.count }
-        answers = Array(repeating: nil, count: missing)
-    }
-
-    func settle(_ place: Int, _ result: DeleteRecordsHandler.Result) {
-        // It may come too late.
-        guard missing > 0, answers[place] == nil else { return }
-        answers[place] = result
-        missing -= 1
-        if missing == 0, isStarted { answer() }
-    }
-
-    func started() {
-        isStarted = true
-        guard missing > 0 else { return answer() }
-        let time = TimeAmount.milliseconds(Int64(max(0, min(body.timeoutMs, Self.timeoutMax))))
-        deadline = broker.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
-            // A task that is due in this turn of the loop runs even if it was cancelled.
-            guard missing > 0 else { return }
-            missing = 0
-            answer()
-        }
-    }
-
-    private func answer() {
-        deadline?.cancel()
-        deadline = nil
-        var place = 0
+    private static func respond(
+        _ request: KafkaRequest,
+        _ body: DeleteRecordsRequest,
+        _ results: [Result]
+    ) {
+        typealias Topic = DeleteRecordsResponse.DeleteRecordsTopicResult
+        var rest = results[...]
         var response = DeleteRecordsResponse()
-        for topic in body.topics {
-            var result = DeleteRecordsResponse.DeleteRecordsTopicResult()
-            result.name = topic.name
-            for wanted in topic.partitions {
-                let answered = answers[place] ?? .init(error: .requestTimedOut)
-                var one = DeleteRecordsResponse.DeleteRecordsTopicResult
-                    .DeleteRecordsPartitionResult()
+        response.topics = body.topics.map { topic in
+            var answers = Topic()
+            answers.name = topic.name
+            answers.partitions = topic.partitions.map { wanted in
+                let result = rest.removeFirst()
+                var one = Topic.DeleteRecordsPartitionResult()
                 one.partitionIndex = wanted.partitionIndex
-                one.lowWatermark = answered.start
-                one.errorCode = answered.error.rawValue
-                result.partitions.append(one)
-                place += 1
+                one.lowWatermark = result.start
+                one.errorCode = result.error.rawValue
+                return one
             }
-            response.topics.append(result)
+            return answers
         }
         request.answer { response.write(to: &$0, version: request.version) }
     }

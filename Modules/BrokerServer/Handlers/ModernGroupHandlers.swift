@@ -134,10 +134,7 @@ extension ModernGroupHandlers {
         make: @escaping @Sendable ([Found], any TopicCatalog) -> some KafkaMessage
     ) {
         let ids = ids.once(by: \.self)
-        var results: [String: Result<ModernGroup, KafkaError>] = [:]
-        func answerIfComplete() {
-            guard results.count == ids.count else { return }
-            let found: [Found] = ids.compactMap { id in results[id].map { (id, $0) } }
+        let pending = PendingAnswers<Found>(count: ids.count) { found in
             let (access, version, topics) = (
                 request.access, request.version, broker.metadata.cluster
             )
@@ -154,20 +151,18 @@ extension ModernGroupHandlers {
                 then: { request.answer(body: $0.body, hasError: $0.hasError) }
             )
         }
-        guard !ids.isEmpty else { return answerIfComplete() }
-        for id in ids {
+        for (place, id) in ids.enumerated() {
             guard request.allows(.describe, .group(id)) else {
-                results[id] = .failure(.groupAuthorizationFailed)
-                answerIfComplete()
+                pending.settle(place, (id, .failure(.groupAuthorizationFailed)))
                 continue
             }
             broker.ask(broker.shard(coordinating: id)) { broker, answer in
                 answer(broker.shard.coordinator.modernGroup(id, kind))
             } then: { (group: Result<ModernGroup, KafkaError>) in
-                results[id] = group
-                answerIfComplete()
+                pending.settle(place, (id, group))
             }
         }
+        pending.started()
     }
 }
 

@@ -15,16 +15,12 @@ enum OffsetFetchHandler {
         let groups = body.groups(in: request.version)
         // All offsets of a group may be many: of several such groups, each becomes a part.
         if groups.count > 1, groups.contains(where: { $0.topics == nil }) { throw .tooManyItems }
-        guard !groups.isEmpty else { return answer(broker, request, body, []) }
-        var answers: [Int: Answer] = [:]
-        func settle(_ place: Int, _ response: Answer) {
-            answers[place] = response
-            guard answers.count == groups.count else { return }
-            answer(broker, request, body, groups.indices.compactMap { answers[$0] })
+        let pending = PendingAnswers<Answer>(count: groups.count) {
+            answer(broker, request, body, $0)
         }
         for (place, group) in groups.enumerated() {
             guard request.allows(.describe, .group(group.groupId)) else {
-                settle(place, Answer(refusing: group.groupId))
+                pending.settle(place, Answer(refusing: group.groupId))
                 continue
             }
             var (visible, refused) = (group, [Answer.OffsetFetchResponseTopics]())
@@ -43,9 +39,10 @@ enum OffsetFetchHandler {
                 var response = response
                 dropEpochsAhead(in: &response, broker)
                 if response.errorCode == 0 { response.topics += refused }
-                settle(place, response)
+                pending.settle(place, response)
             }
         }
+        pending.started()
     }
 
     /// Leaves out the leader epochs that their partitions have not reached.
