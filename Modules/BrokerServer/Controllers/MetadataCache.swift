@@ -257,9 +257,6 @@ extension MetadataCache {
     /// The partitions with a reassignment under way, in order of groups.
     var reassignments: [HostedPartition] { cluster.reassignments }
 
-    /// The groups of these partitions.
-    var reassignedGroups: [RaftGroupID] { cluster.reassigned }
-
     /// Whether a replica lies in a directory that its broker has now, and the broker is online.
     func isAt(_ replica: ReplicaInfo) -> Bool {
         guard let broker = brokers[replica.broker] else { return false }

@@ -267,10 +267,10 @@ extension OffsetsPartition {
                 $0.heartbeat(memberID, instanceID: instanceID, generation: generation, $1)
             }
         }
+        guard groups[id] != nil else { return .unknownMemberID }
         let now = clock()
         return groups[id]?
             .heartbeat(memberID, instanceID: instanceID, generation: generation, now: now)
-            ?? (groups[id] == nil ? .unknownMemberID : nil)
     }
 
     /// Takes a LeaveGroup: an error for the whole of it, or one result for each member.

@@ -129,25 +129,15 @@ struct HeldPages: Sendable {
     }
 
     private func firstPage(reaching id: UInt64) -> Int {
-        Self.first(of: pages.count) { pages[$0].messages[pages[$0].messages.count - 1].id >= id }
+        pages.partitioningIndex { $0.messages[$0.messages.count - 1].id >= id }
     }
 
     private func find(_ id: UInt64) -> (page: Int, place: Int)? {
         let page = firstPage(reaching: id)
         guard page < pages.count else { return nil }
         let messages = pages[page].messages
-        let place = Self.first(of: messages.count) { messages[$0].id >= id }
+        let place = messages.partitioningIndex { $0.id >= id }
         return messages[place].id == id ? (page, place) : nil
-    }
-
-    /// The first place for which something holds that also holds for all later ones.
-    private static func first(of count: Int, where holds: (Int) -> Bool) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if holds(middle) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }
 

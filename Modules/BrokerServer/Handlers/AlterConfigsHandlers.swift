@@ -94,7 +94,7 @@ enum AlterConfigsHandlers {
                 if let refusal = request.refusal(ofDeadLetterTopic: target, for: change.name) {
                     throw ConfigRefusal(refusal.error, refusal.message)
                 }
-                if change.resourceType == 2,
+                if change.resourceType == ConfigResourceType.topic,
                     let text = broker.refusal(
                         ofCheck: change.set[TopicConfig.martletHalfCheck.name]
                     )
@@ -130,11 +130,14 @@ enum AlterConfigsHandlers {
 extension KafkaRequest {
     /// Why the client may not see or change what is configured for a resource; nil if it may.
     ///
-    /// - Parameter type: Kafka's number: 2 is a topic, 32 a group; the rest belong to the cluster.
+    /// - Parameter type: a `ConfigResourceType`; all except topics and groups belong to the
+    ///   cluster.
     func configError(_ operation: AccessOperation, _ type: Int8, _ name: String) -> KafkaError? {
         switch type {
-        case 2: allows(operation, .topic(name)) ? nil : .topicAuthorizationFailed
-        case 32: allows(operation, .group(name)) ? nil : .groupAuthorizationFailed
+        case ConfigResourceType.topic:
+            allows(operation, .topic(name)) ? nil : .topicAuthorizationFailed
+        case ConfigResourceType.group:
+            allows(operation, .group(name)) ? nil : .groupAuthorizationFailed
         default: allows(operation, .cluster) ? nil : .clusterAuthorizationFailed
         }
     }
@@ -167,12 +170,12 @@ private struct Alteration {
     /// Whether keys that are not named return to their defaults.
     var replacesAll = false
 
-    private var isBroker: Bool { resourceType == 4 }
-    private var isGroup: Bool { resourceType == 32 }
+    private var isBroker: Bool { resourceType == ConfigResourceType.broker }
+    private var isGroup: Bool { resourceType == ConfigResourceType.group }
 
     /// The same for the controllers.
     func change(in metadata: MetadataCache) throws(ConfigRefusal) -> ConfigChange {
-        guard resourceType == 2 || isBroker || isGroup else {
+        guard resourceType == ConfigResourceType.topic || isBroker || isGroup else {
             throw ConfigRefusal(
                 .invalidRequest,
                 "Only topics, groups and brokers can be configured."

@@ -7,10 +7,6 @@ enum DescribeConfigsHandler {
     private typealias Result = DescribeConfigsResponse.DescribeConfigsResult
     private typealias Resource = DescribeConfigsRequest.DescribeConfigsResource
 
-    private static let topicResource: Int8 = 2
-    private static let brokerResource: Int8 = 4
-    private static let groupResource: Int8 = 32
-
     static func handle(
         _ broker: Broker,
         _ request: KafkaRequest,
@@ -32,9 +28,9 @@ enum DescribeConfigsHandler {
             }
             let settings: [DescribedSetting]
             switch resource.resourceType {
-            case topicResource: settings = describeTopic(resource, broker, &result)
-            case brokerResource: settings = describeBroker(resource, broker, &result)
-            case groupResource: settings = describeGroup(resource, broker, &result)
+            case ConfigResourceType.topic: settings = describeTopic(resource, broker, &result)
+            case ConfigResourceType.broker: settings = describeBroker(resource, broker, &result)
+            case ConfigResourceType.group: settings = describeGroup(resource, broker, &result)
             default:
                 settings = []
                 result.errorCode = KafkaError.invalidRequest.rawValue

@@ -7,10 +7,11 @@ import Model
 /// Of groups, those are listed that have settings.
 /// Version 0 lists subscriptions to clients' metrics alone, of which there are none.
 enum ListConfigResourcesHandler {
-    /// Kafka's numbers of the kinds that there are: topics, brokers, their loggers, clients'
-    /// metrics and groups.
-    private static let (topics, brokers, groups): (Int8, Int8, Int8) = (2, 4, 32)
-    private static let known: Set<Int8> = [topics, brokers, 8, 16, groups]
+    private typealias Kind = ConfigResourceType
+
+    private static let known: Set<Int8> = [
+        Kind.topic, Kind.broker, Kind.brokerLogger, Kind.clientMetrics, Kind.group,
+    ]
 
     static func handle(
         _ broker: Broker,
@@ -26,17 +27,17 @@ enum ListConfigResourcesHandler {
         if !wanted.isSubset(of: known) {
             response.errorCode = KafkaError.unsupportedVersion.rawValue
         } else if request.version > 0 {
-            if wanted.contains(topics) {
+            if wanted.contains(Kind.topic) {
                 let names = broker.metadata.topics.map(\.name.text)
-                response.configResources += resources(names, topics)
+                response.configResources += resources(names, Kind.topic)
             }
-            if wanted.contains(brokers) {
+            if wanted.contains(Kind.broker) {
                 let names = broker.metadata.onlineBrokers.map { "\($0.id)" }
-                response.configResources += resources(names, brokers)
+                response.configResources += resources(names, Kind.broker)
             }
-            if wanted.contains(groups) {
+            if wanted.contains(Kind.group) {
                 let names = broker.metadata.cluster.groupConfigs.map(\.group)
-                response.configResources += resources(names, groups)
+                response.configResources += resources(names, Kind.group)
             }
         }
         broker.longRequests.answer(request, items: response.configResources.count, response)

@@ -19,14 +19,14 @@ extension KafkaConnection {
             if Self.wantsNoAnswer(frame) { dispatch(leftover: frame) }
             guard broker.watch.turns.goesOn(&turn, after: nil, at: .now()) else {
                 if isHindered { break }
-                count()
+                countMemory()
                 return broker.watch.advanceLater(self)
             }
         }
         broker.clients.closed(self)
         // What requests hold is given back with the last of them.
         forgetLeftovers()
-        count()
+        countMemory()
     }
 
     /// Logs that a produce with `acks=0` has failed when there is no connection left to close.

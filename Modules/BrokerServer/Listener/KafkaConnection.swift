@@ -184,7 +184,7 @@ extension KafkaConnection {
         } else if requestStart == nil {
             requestStart = lastActivity
         }
-        count()
+        countMemory()
         watch()
         if hasFrames, mayDispatch, next.map(mayBegin) ?? true {
             // It could go on at once, and lets others go first.
@@ -315,13 +315,13 @@ extension KafkaConnection {
         guard !isClosed else {
             if let answer { drop(answer) }
             chargeClosed(request)
-            return count()
+            return countMemory()
         }
         let answer = broker.quotas.areNone ? answer : charge(request, answer)
         broker.metrics.answered(request.api, result, after: .now() - request.arrival)
         readyBytes += answer?.heldBytes ?? 0
         order.fill(request.slot, answer)
-        count()
+        countMemory()
         guard !isAdvancing, !isInFlushQueue else { return }
         isInFlushQueue = true
         broker.clients.flushLater(self)
@@ -429,14 +429,14 @@ extension KafkaConnection {
     /// Counts memory that an answer is about to take, or gives it back.
     func reserve(_ bytes: Int) {
         reservedBytes += bytes
-        count()
+        countMemory()
     }
 
     /// Whether the client has taken all answers so far, and there were some.
     var takesAnswers: Bool { takenBytes > 0 && unsentBytes == 0 }
 
     /// Tells `ClientMemory` what this connection holds.
-    func count() {
+    func countMemory() {
         let now =
             splitter.heldBytes + (next?.readableBytes ?? 0) + requestBytes + readyBytes
             + unsentBytes + reservedBytes
@@ -463,7 +463,7 @@ extension KafkaConnection {
             return false
         }
         lookAtUnsent()
-        count()
+        countMemory()
         // Time does not count while it is this side that does not read.
         if hasFrames || !mayDispatch { requestStart = requestStart.map { _ in now } }
         if let requestStart, requestStart + limits.requestTimeMax < now {

@@ -19,7 +19,7 @@ extension Partition {
     /// A look once a second would be too late for that: much can be written in a second.
     func noteProposed(_ bytes: Int) {
         proposedBytes += UInt64(bytes)
-        if proposedBytes >= retention.segmentBytesMin { observer?.segmentIsFull(of: self) }
+        if proposedBytes >= retention.fullSegmentBytes { observer?.segmentIsFull(of: self) }
         guard !isTending, compaction == nil, retention.isTooLong(history, stable: lastStableOffset),
             // The history does not know how much cleaning has left: the look once a second does.
             replica?.log.hasCleanedRecords != true

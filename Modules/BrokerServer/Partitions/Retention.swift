@@ -100,7 +100,7 @@ struct Retention: Equatable, Sendable {
     /// A segment ends when it has so many bytes.
     ///
     /// A state must be much smaller than its segment, or where it is all that is kept, no larger.
-    var segmentBytesMin: UInt64 { max(segmentBytes, (isInState ? 1 : 4) * stateBytes) }
+    var fullSegmentBytes: UInt64 { max(segmentBytes, (isInState ? 1 : 4) * stateBytes) }
 
     /// What is to be done with a log now; nil if nothing is.
     ///
@@ -120,7 +120,7 @@ struct Retention: Equatable, Sendable {
     ) -> LogCommand? {
         if let offset = offsetToKeep(log, now, stable), offset > log.start { return .trim(offset) }
         guard log.open.bytes > 0 else { return nil }
-        if log.open.bytes >= segmentBytesMin || log.openCount >= recordsMax || isCrowded {
+        if log.open.bytes >= fullSegmentBytes || log.openCount >= recordsMax || isCrowded {
             return .endSegment(time: now)
         }
         // A timestamp that lies in the future does not keep a segment open.

@@ -173,12 +173,9 @@ enum TransactionRules {
         _ now: Int64
     ) -> TransactionMetadata {
         var next = current
-        next.state = .prepareAbort
         next.lastEpoch = mayReturn ? current.producer.epoch : -1
         if !current.isFenced { next.producer.epoch += 1 }
-        next.previousProducerID = -1
-        next.updated = now
-        return next.partitions.isEmpty ? next.completed(at: now) : next
+        return prepared(next, commits: false, now)
     }
 
     // MARK: Partitions

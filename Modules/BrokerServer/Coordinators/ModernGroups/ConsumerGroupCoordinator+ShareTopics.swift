@@ -120,6 +120,6 @@ extension OffsetsPartition {
             live.group.stamp.timestamp = context.now.unixMilliseconds
             live.group.records.append(.stamp(live.group.stamp))
         }
-        settle(id, context, completion: completion)
+        storeChanges(of: id, context, completion: completion)
     }
 }

@@ -72,7 +72,7 @@ extension OffsetsPartition {
         } catch {
             result = .failure(error)
         }
-        settle(id, after: replaced, context) { error in
+        storeChanges(of: id, after: replaced, context) { error in
             completion(error.map { .failure(GroupRefusal($0)) } ?? result)
         }
     }
@@ -173,7 +173,7 @@ extension OffsetsPartition {
             let memberID = error == .memberIDRequired ? request.freshMemberID : request.memberID
             answer = JoinAnswer(error: error, memberID: memberID)
         }
-        settle(id, context) { error in
+        storeChanges(of: id, context) { error in
             completion(error.map { JoinAnswer(error: $0, memberID: request.memberID) } ?? answer)
         }
     }
@@ -186,7 +186,9 @@ extension OffsetsPartition {
     ) {
         let context = context(of: live.group.id, live.group.kind)
         let answer = live.group.sync(request, context)
-        settle(live.group.id, context) { completion($0.map { SyncAnswer(error: $0) } ?? answer) }
+        storeChanges(of: live.group.id, context) {
+            completion($0.map { SyncAnswer(error: $0) } ?? answer)
+        }
     }
 
     /// Has a group take a request whose answer need not wait for the log.
@@ -197,7 +199,7 @@ extension OffsetsPartition {
         let context = context(of: live.group.id, live.group.kind)
         let answer = body(&live.group, context)
         advance(live, context)
-        settle(live.group.id, context) { _ in }
+        storeChanges(of: live.group.id, context) { _ in }
         return answer
     }
 
@@ -367,8 +369,8 @@ extension OffsetsPartition {
     }
 
     /// Writes what has changed in a group; `completion` is called when the log has all of it.
-    func settle(
-        _ id: String,
+    func storeChanges(
+        of id: String,
         after first: [OffsetsRecord] = [],
         _ context: GroupContext,
         completion: @escaping (KafkaError?) -> Void
