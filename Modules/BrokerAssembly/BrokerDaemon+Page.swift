@@ -11,7 +11,7 @@ import TLS
 
 // The web page, which is a Kafka client of this broker.
 extension BrokerDaemon {
-    /// What answers the page and its API; nil if the settings turn them off.
+    /// The routes of the page and its API; nil if the settings turn them off.
     func page(health: @escaping @Sendable () -> HealthReport) -> PageRoutes? {
         guard var options = settings.pageOptions(health: health) else { return nil }
         options.rules = { [access = settings.access, recovered] user in

@@ -80,7 +80,7 @@ public final class BrokerDaemon: Sendable {
             stopObstacle: stopObstacle,
             takeTokenKeys: takeTokenKeys
         )
-        // Only now the daemon has logged why it ends.
+        // The history is closed last, so that it has the reason why the daemon ends.
         await historyStore.withLock { $0 }?.close()
         return exitStatus
     }

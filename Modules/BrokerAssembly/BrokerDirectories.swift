@@ -37,7 +37,9 @@ struct BrokerDirectories: Sendable {
 // A broker needs its first data directory. Another one that is missing or cannot be read costs only
 // the replicas there, and one that fails later is left out by the next start.
 extension BrokerDaemon {
-    /// Ends the start if the disk of the first data directory may only be not mounted; blocks.
+    /// Ends the start if the first data directory is missing while another one exists; blocks.
+    ///
+    /// Perhaps its disk is just not mounted.
     func requireFirstDirectory() throws(DaemonFailure) {
         do {
             try FurtherDirectories.requireFirst(of: settings.dataDirectories, RealFiles())

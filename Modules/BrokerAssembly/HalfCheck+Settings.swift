@@ -3,7 +3,7 @@ import CheckBack
 import Settings
 
 extension CheckBackSettings {
-    /// What asks this check-back about half messages.
+    /// The function that asks this check-back about half messages.
     var halfCheck: HalfCheck {
         let runner = CheckBackRunner(self)
         return { question, completion in

@@ -14,8 +14,8 @@ import Telemetry
 /// to one broker. Every client is served where its connection is. What its requests want of
 /// partitions elsewhere goes through `others`: see Shards in the README.
 ///
-/// It is put together in its initializer. Each part has one duty and knows only the parts that it
-/// is given; handlers ask the part that they need.
+/// Each part has one duty; handlers ask the part that they need. Those made in the initializer know
+/// only what they are given there. The lazy ones know the whole broker.
 /// - Thread: everything on `eventLoop`; `reference` is the way in from elsewhere.
 public final class Broker {
     /// What the settings say.
@@ -48,23 +48,23 @@ public final class Broker {
     let elsewhere = PartitionsElsewhere()
     /// The fetches of other shards' clients from partitions here.
     var guests: [GuestFetch: PendingFetch] = [:]
-    /// Numbers what this shard fetches from others.
+    /// The number of this shard's last fetch from another shard.
     var nextGuest: UInt64 = 0
     /// What the controllers are to hear of the partitions here.
     let reports: ControllerReports
     /// Asks the controllers to create topics.
     let topicCreator: TopicCreator
-    /// What numbers idempotent producers.
+    /// Gives out the ids of idempotent producers.
     let producerIDs: ProducerIDs
-    /// What tells partitions how transactions have ended.
+    /// Tells partitions how transactions have ended.
     private(set) lazy var markers = TransactionMarkers(self)
-    /// What asks coordinators whether partitions belong to transactions.
+    /// Asks coordinators whether partitions belong to transactions.
     private lazy var verifications = TransactionVerifications(self)
-    /// What coordinates transactions.
+    /// Coordinates transactions.
     private(set) lazy var transactions = TransactionCoordinator(self)
-    /// What writes the broker's own records, such as dead letters, to any topic.
+    /// Writes the broker's own records, such as dead letters, to any topic.
     private(set) lazy var recordWriter = RecordWriter(self)
-    /// What asks partitions how far share groups have come.
+    /// Asks partitions how far share groups have come.
     private(set) lazy var shareOffsets = ShareOffsets(self)
     let metrics: BrokerMetrics
     let logger: Logger
@@ -181,7 +181,7 @@ public final class Broker {
     /// The Raft groups.
     public var manager: RaftManager { shard.manager }
 
-    /// Becomes one of several, before the first group starts.
+    /// Joins the brokers of the other event loops; called before the first group starts.
     ///
     /// - Parameter known: the metadata that the first one has found on disk.
     func join(
@@ -253,8 +253,8 @@ public final class Broker {
 extension Broker {
     /// Takes changes of the metadata, pushed or pulled; the first shard hands them on to all.
     ///
-    /// They get the changes and not the new value: a value that several hold would have to be
-    /// copied with each change, all topics of the cluster included.
+    /// They get the changes and not the new value. If several shards held the same value, each
+    /// change would have to copy it, with all topics of the cluster.
     func apply(_ update: MetadataUpdate) {
         eventLoop.preconditionInEventLoop()
         if others.number == 0 { others.tellAll { $0.apply(update) } }

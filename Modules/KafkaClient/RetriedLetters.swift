@@ -48,7 +48,7 @@ public struct RetriedLetters: Equatable, Sendable {
         offset >= (isHalf ? firstHalf : next) || others.contains { $0.contains(offset) }
     }
 
-    /// How it is when all letters before `end` are sent, but for some half messages.
+    /// How it is when all letters before `end` are sent, except some half messages.
     ///
     /// - Parameter halves: their offsets, in order.
     public func advanced(to end: Int64, without halves: [Int64]) -> RetriedLetters {

@@ -117,7 +117,7 @@ extension Replica {
     /// Reads whole batches from disk, from the one that holds `from` on and all before `below`.
     ///
     /// - Parameters:
-    ///   - bytesMax: not exceeded, but for the first batch, which is always whole.
+    ///   - bytesMax: not exceeded, except by the first batch, which is always whole.
     ///   - look: makes of them what is wanted, on the reader's thread.
     ///   - completion: called on the event loop.
     public func readBatches<Value: Sendable>(

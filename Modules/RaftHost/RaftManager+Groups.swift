@@ -122,7 +122,7 @@ extension RaftManager {
                     stateMachine.recover(row, bytes)
                     if row.index.rawValue % 100 == 0 { progress() }
                     last = row
-                    // Had the state behind a command been saved, this would not be read.
+                    // The state behind this entry is not saved, or the replay would begin there.
                     if row.flags.contains(.endsSegment)
                         || (ends.contains(row.index) && stateMachine.recoverSegmentEnd())
                     {
@@ -412,7 +412,7 @@ extension RaftManager: RaftMessageSink {
         return false
     }
 
-    /// Nothing to do: the peer's leaders speak first.
+    /// Nothing to do: leaders on that peer send messages by themselves.
     public func peerConnected(_ owner: Int32) {}
 
     /// Lets the groups that the lost daemon led look for a new leader soon.
@@ -447,7 +447,7 @@ extension RaftManager: RaftMessageSink {
         eventLoop.preconditionInEventLoop()
         guard let replica = table[group], replica.leadership.isLeader else { return }
         replica.node.reportUnreachable(node)
-        // A snapshot among what was lost would be waited for for ever.
+        // A snapshot may be lost, too, and the leader would wait for its answer for ever.
         replica.node.reportSnapshot(node, failed: true)
         markDirty(replica)
     }

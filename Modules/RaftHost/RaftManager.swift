@@ -155,7 +155,7 @@ public final class RaftManager {
 
     /// Has other work of the loop done at every tick, after that of the groups.
     ///
-    /// A loop that wakes up once does everything at once. Given is how many ticks have gone by.
+    /// So the loop wakes up only once for all of it. `work` gets the number of ticks so far.
     public func onTick(_ work: @escaping (_ ticks: UInt64) -> Void) {
         eventLoop.preconditionInEventLoop()
         tickWork.append(work)
@@ -207,8 +207,8 @@ extension RaftManager {
 
     /// Notes that a group's core has taken a message, and perhaps has something ready.
     ///
-    /// Of the answers to an entry, one commits it and the others change nothing more: with
-    /// thousands of groups, to look at each of them again costs as much as the answers themselves.
+    /// Only one of the answers to an entry commits it. With thousands of groups, a look at the
+    /// group after each of the others would cost as much as the answers themselves.
     func wasStepped(_ replica: Replica) { if replica.hasNews { markDirty(replica) } }
 
     /// Ends the present turn of the loop with a flush.
@@ -399,7 +399,8 @@ extension RaftManager {
                 let replica = bound.value
                 replica.isSavingSnapshot = false
                 if case .failure(let error) = result {
-                    // To make one takes long, and what was in the way will be there for a while.
+                    // A snapshot takes long to make, and the cause of the failure will last a
+                    // while.
                     replica.nextSnapshotTick = replica.manager.ticks + Replica.snapshotPauseTicks
                     replica.readFailed(error)
                 } else {

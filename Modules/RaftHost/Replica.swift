@@ -35,8 +35,9 @@ public final class Replica {
     /// The members as far as changes of them were applied here.
     public internal(set) var configuration: ConfState
 
-    /// The core; whoever only reads what rest leaves alone (term, role, leader, commit, last index)
-    /// may use it, everyone else uses `node`.
+    /// The core, only for reading what does not change during a rest.
+    ///
+    /// That is term, role, leader, commit and last index. For all else use `node`.
     package private(set) var core: RaftNode
     /// Whether ticks and heartbeats go to the manager's record instead of the core.
     private(set) var isResting = false
@@ -61,7 +62,7 @@ public final class Replica {
     var durable: LogIndex
     /// An entry that was committed without this leader's disk, and the tick that first saw that.
     var unstored: (index: LogIndex, since: UInt64)?
-    /// The no-op with which this replica began to lead; later ones confirm it.
+    /// The empty entry with which this replica began to lead; it is confirmed once that is applied.
     var firstIndexOfLeadership: LogIndex = 0
     /// The tick at which it began to lead.
     private(set) var electedAt: UInt64 = 0
@@ -117,7 +118,7 @@ public final class Replica {
     var fullMembers = FullMembers()
     /// The first entry of the last append that would have fitted the log, but not the disk.
     var refusedIndex: LogIndex = 0
-    /// Whom this replica, out of a backup, wants to see elected.
+    /// If this replica comes from a backup: the member that it wants to see elected.
     var newerCopy: NewerCopy?
 
     init(
@@ -360,8 +361,8 @@ extension Replica {
 
     /// Steps a message of this replica's own or of a peer.
     ///
-    /// A refusal is no error of the group, but for two that show a damaged log: then this replica
-    /// takes no part any more.
+    /// If the core refuses it, that is only logged. But two errors show a damaged log: then this
+    /// replica falls silent.
     func step(_ message: Message) {
         if message.type == .timeoutNow { notes.wasAskedToLead() }
         do throws(RaftError) {

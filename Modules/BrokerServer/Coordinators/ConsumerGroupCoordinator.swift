@@ -22,7 +22,7 @@ final class ConsumerGroupCoordinator {
         var isTopicDeleted: () -> IsTopicDeleted = { { _ in false } }
         /// The time.
         var clock: () -> CoordinatorTime
-        /// What makes long answers on another thread; without it all of them are made here.
+        /// Makes long answers on another thread; without it all of them are made here.
         var background: BackgroundWork?
         /// What modern groups need.
         var modern = ModernGroupSurroundings()
@@ -158,12 +158,12 @@ final class ConsumerGroupCoordinator {
         return partition.admits(group) ? .success(partition) : .failure(.invalidGroupID)
     }
 
-    /// The same for groups that have members: only offsets may be kept without a group's name.
+    /// The same for requests of members: a group without a name can only keep offsets.
     func partition(ofMembersOf group: String) -> Result<OffsetsPartition, KafkaError> {
         group.isEmpty ? .failure(.invalidGroupID) : partition(of: group)
     }
 
-    /// The first partition that is coordinated here and is full, or has refused a group of late.
+    /// The first partition that is coordinated here and is full, or has refused a group lately.
     func partitionWithoutRoom(since time: TimeAmount) -> PartitionID? {
         let now = surroundings.clock().uptime
         return sortedPartitions.first { part in

@@ -97,7 +97,7 @@ extension OffsetsPartition {
         }
     }
 
-    /// What speaks against each offset alone.
+    /// For each offset, why it is refused; nil if it is not.
     private func check(_ offsets: [OffsetToCommit], of id: String) -> [KafkaError?] {
         var count = (store.groups[id]?.offsetCount ?? 0) + (store.groups[id]?.pending.count ?? 0)
         var bytes = 0

@@ -16,7 +16,7 @@ enum OffsetsRecordCodec {
     static let groupKeyVersion: Int16 = 2
     static let valueVersion: Int16 = 3
 
-    /// The records in uncompressed batches of at most `bytesMax`, but for one that is larger alone.
+    /// The records in uncompressed batches of at most `bytesMax`, unless one record is larger.
     ///
     /// - Parameter producer: whose transaction they belong to, with its epoch; nil if to none.
     static func batches(

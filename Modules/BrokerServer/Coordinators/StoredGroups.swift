@@ -223,7 +223,7 @@ struct CommittedOffsets: Sendable {
 }
 
 extension StoredGroups {
-    /// The records that lead to this state, but for transactions, in order.
+    /// The records that lead to this state, without open transactions, in order.
     var records: [OffsetsRecord] {
         var records: [OffsetsRecord] = []
         for (id, group) in groups.sorted(by: { $0.key < $1.key }) {

@@ -16,7 +16,7 @@ struct DelayNote: Equatable, Sendable {
     enum Step: Equatable, Sendable {
         /// A message of so many bytes is held from now on; a prepared one has a name.
         case add(HeldMessage.Kind, due: Int64, name: String, length: Int)
-        /// The half messages of a name are decided, but for those with an id above `last`.
+        /// The half messages of a name are decided, except those with an id above `last`.
         case decide(name: String, HalfOutcome, last: UInt64 = .max)
         /// A message is held no longer.
         case remove(id: UInt64)

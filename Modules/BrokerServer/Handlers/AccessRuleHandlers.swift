@@ -61,7 +61,7 @@ enum AccessRuleHandlers {
         return response
     }
 
-    /// What refuses a change as a whole; nil if the controllers can be asked.
+    /// Why a change is refused as a whole; nil if the controllers can be asked.
     private static func refusal(_ broker: Broker, _ request: KafkaRequest) -> NamedResult? {
         func refuse(_ error: KafkaError, _ message: String) -> NamedResult {
             NamedResult(name: "", errorCode: error.rawValue, message: message)

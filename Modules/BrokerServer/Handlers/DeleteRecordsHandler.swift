@@ -6,7 +6,7 @@ import NIOCore
 
 /// DeleteRecords: has partitions forget their records before an offset.
 ///
-/// It is answered when a majority has it, and every replica follows.
+/// It is answered when the command is committed; each replica obeys when it applies it.
 enum DeleteRecordsHandler {
     /// The longest wait, whatever the request asks for; milliseconds.
     private static let timeoutMax: Int32 = 60_000
@@ -71,7 +71,7 @@ enum DeleteRecordsHandler {
         guard partition.holdsClientRecords else {
             return answer(Result(error: .invalidTopicException))
         }
-        // Not before every daemon of the cluster can read it.
+        // All daemons of the cluster must be able to read the command.
         guard broker.shard.mayTrimLogs else { return answer(Result(error: .unsupportedVersion)) }
         let configs = broker.metadata.cluster.configs(ofTopic: partition.topic) ?? .defaults
         guard configs.isDeleted else { return answer(Result(error: .policyViolation)) }

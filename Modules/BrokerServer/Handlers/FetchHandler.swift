@@ -123,7 +123,7 @@ struct FetchItem: Sendable {
     var error = KafkaError.none
     /// Whether the client may not read the topic.
     var isDenied = false
-    /// Where the client's log and this one part, if they do.
+    /// Where the client's log begins to differ from this one, if it does.
     var divergence: EpochEnd?
     /// The replica that the client is to ask instead, since it is in the same rack.
     var nearer: BrokerID?
@@ -289,7 +289,7 @@ extension Broker {
 
     /// Why a partition that is not hosted here cannot be read.
     func absenceError(_ topic: FetchedTopic, _ partition: Int32) -> KafkaError {
-        // Another topic may have the name by now, and its partitions are none of this client's.
+        // Another topic may have the name by now, and the client does not mean that one.
         guard topic.id != .zero, metadata.topic(TopicID(topic.id)) == nil else {
             return absenceError(topic.name, partition)
         }

@@ -163,7 +163,7 @@ struct FetchResponseWriter {
 
     private typealias Answer = FetchResponse.FetchableTopicResponse.PartitionData
 
-    /// Where the client's log parts from this one, and who leads.
+    /// Writes where the client's log begins to differ from this one, and who leads.
     private mutating func writeTags(_ item: FetchItem) {
         let leader = leaders[item]
         guard isFlexible, item.divergence != nil || leader != nil else { return writeNoTags() }
@@ -181,7 +181,7 @@ struct FetchResponseWriter {
         }
     }
 
-    /// Where the leaders are that are named.
+    /// Writes the addresses of the leaders that the answer names.
     private mutating func writeEndpoints() {
         guard !leaders.brokers.isEmpty else { return writeNoTags() }
         let (version, brokers) = (version, leaders.brokers)

@@ -17,7 +17,7 @@ enum ListOffsetsHandler {
         case maxTimestamp = -3
         /// The first record on the broker's own disks: here that is the first one.
         case earliestLocal = -4
-        /// The last record that has left them, of which there is none.
+        /// The last record in tiered storage, which Martlet does not have.
         case latestTiered = -5
 
         /// The first version of the request that knows it.
@@ -250,7 +250,7 @@ enum ListOffsetsHandler {
             case .success: answer(.failed(.kafkaStorageError))
             case .failure(let error):
                 let refusal = partition.readFailed(error)
-                // Which of its records it is cannot be seen; the batch's place can.
+                // The records of a damaged batch cannot be read: the answer is its first offset.
                 if case .entryDamaged(let entry) = error {
                     let offset = max(entry.baseOffset, start).rawValue
                     let epoch = partition.epoch(of: Offset(offset))
@@ -274,7 +274,8 @@ enum ListOffsetsHandler {
             let offset = max(header.baseOffset, start).rawValue
             if let time = header.appendTime { return (offset, time) }
             let first = (offset: offset, timestamp: header.baseTimestamp)
-            // Nearly always the first record's own time, which spares a look inside.
+            // The base timestamp is nearly always that of the first record. If it is late enough,
+            // the batch need not be opened.
             guard
                 header.baseTimestamp < timestamp || header.baseOffset < start || header.isCleaned
             else {

@@ -84,9 +84,10 @@ enum OffsetFetchHandler {
 // MARK: Refusals
 
 extension OffsetFetchResponse.OffsetFetchResponseGroup {
-    /// The answer without hidden topics, but for those that the client has named and is refused.
+    /// The answer without the topics that the client may not see.
     ///
-    /// Where all offsets of a group are wanted, they come with topics that nobody named.
+    /// They get into it when all offsets of a group are wanted. A hidden topic that the client has
+    /// named itself stays, with its error.
     func seen(by access: ClientAccess) -> Self {
         guard access.isLimited else { return self }
         let refused = KafkaError.topicAuthorizationFailed.rawValue
@@ -164,7 +165,7 @@ extension OffsetFetchResponse {
             }
             return one
         }
-        // Version 1 has no place for an error but the partitions.
+        // Version 1 has no error for the whole answer, so each partition carries it.
         guard version < 2, errorCode != 0 else { return }
         topics = (request.topics ?? []).map { topic in
             var one = OffsetFetchResponseTopic()

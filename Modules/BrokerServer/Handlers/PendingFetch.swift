@@ -161,8 +161,8 @@ final class PendingFetch: WaitingFetch {
             return
         }
         if partition.leadership.isLeader {
-            // Clients pause after an error, so a new leader gives none to a client that sees more
-            // to come, or that misses nothing. Its log has all that was committed.
+            // Clients pause after an error, so a new leader gives one only if it must. There is no
+            // need if the client can see that more will come, or if it has the whole log.
             let end = limits.readsCommitted ? partition.lastStableOffset : partition.highWatermark
             let missesNothing = max(item.offset, partition.highWatermark) >= partition.knownEnd
             if item.offset < end || missesNothing { return }

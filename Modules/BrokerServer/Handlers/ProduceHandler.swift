@@ -144,7 +144,8 @@ private struct PartitionProduce {
         // is told to try again: after "too large" it would give up.
         let isEarly = records.readableBytes > bytesMax && !partition.knowsSettings
         guard partition.acceptsBatches, !isEarly, !broker.awaitsSettings(of: partition) else {
-            // The replica may lead when the producer's next batch comes, which must not overtake.
+            // This replica may lead when the producer's next batch comes. That batch must not
+            // overtake this one.
             let header = records.withUnsafeReadableBytes { RecordBatchHeader($0) }
             if let producer = header.flatMap({ ProducerBatch($0) }) {
                 partition.recentRejections.note(producer)
@@ -233,7 +234,7 @@ private struct PartitionProduce {
 }
 
 extension CheckedBatch {
-    /// The batch as it enters the log at a place there.
+    /// The batch as it enters the log, with the offset and the epoch of `stamp`.
     func payload(stamp: BatchStamp) -> BatchPayload {
         guard let payload = BatchPayload(batch: records, stamp: stamp) else {
             preconditionFailure("a batch that was checked is none")

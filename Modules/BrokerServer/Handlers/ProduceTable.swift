@@ -7,9 +7,9 @@ import RecordBatch
 
 /// The produce requests that are under way, and what became of each of their partitions so far.
 ///
-/// Two tables hold them, whose places are used again: a request costs no memory of its own. Its
-/// partitions are chained in the order in which it names them. Whoever appends a batch knows it by
-/// a ticket, which names the partition's place here.
+/// They stand in two arrays, `requests` and `parts`. Free places are used again, so a request
+/// allocates nothing. Its parts form a linked list in the order of the request. A batch on its way
+/// into the log has a ticket, which names the place of its part.
 ///
 /// - Thread: the event loop of its shard.
 /// - Invariant: each partition ends once. A request's places are free again when all of its
@@ -232,7 +232,7 @@ extension ProduceTable {
         return ProposalTicket(place: UInt32(part), generation: parts[part].generation)
     }
 
-    /// Hands out what came for a partition, which is not held here any longer.
+    /// Takes a partition's records out of the table.
     func takeRecords(of part: Int) -> ByteBuffer? { parts[part].records.take() }
 
     /// The idempotent producer of a batch on its way, if it has one.

@@ -9,10 +9,10 @@ import RecordBatch
 /// Looks into batches before they enter the log: into small plain ones at once, into others on a
 /// thread that does nothing else, which also compresses them as their topic wants.
 ///
-/// That thread does only as much work as the bytes of a batch pay for. A *dense* batch, whose
-/// records are far longer than itself, goes to a second thread, where addresses take turns. So 2 KB
-/// that hold 64 MiB delay nobody who sends usual data. A batch also counts as dense if it may take
-/// long to compress it as its topic wants.
+/// That thread's work for a batch is limited by the batch's size. A *dense* batch, whose records
+/// are far longer than itself, goes to a second thread, where addresses take turns. So 2 KB that
+/// hold 64 MiB delay nobody who sends usual data. A batch also counts as dense if it may take long
+/// to compress it as its topic wants.
 ///
 /// - Thread: the event loop of its shard, on which completions come too.
 /// - Invariant: the batches of one connection are completed in the order in which they came, since
@@ -50,7 +50,7 @@ final class RecordInspector {
             return refusal == ProduceRefusal(CompressionError.tooLarge(limit: limit)) ? nil : found
         }
 
-        /// Whether new bytes may be made of it, perhaps far more than it has.
+        /// Whether a new batch may have to be built from it, perhaps a much larger one.
         fileprivate var mayChange: Bool {
             guard rules.newCodec(for: header) == nil else { return true }
             guard rules.delays != nil else { return false }
@@ -84,7 +84,7 @@ final class RecordInspector {
     /// Batches of one connection that a thread looks into in one go.
     private struct Turn: Sendable {
         var batches: [Batch] = []
-        /// Whether new bytes may be made of one of them.
+        /// Whether `mayChange` is true for one of them.
         var compresses = false
     }
 

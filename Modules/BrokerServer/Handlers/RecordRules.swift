@@ -35,7 +35,7 @@ struct ProduceRefusal: Error, Equatable {
     }
 }
 
-/// What is different in a batch that enters the log from what came.
+/// What the broker changes in a batch before it enters the log.
 struct AdmittedBatch: Sendable {
     /// The batch with another codec, if it gets one.
     var recompressed: ByteBuffer?
@@ -210,7 +210,7 @@ struct RecordRules: Equatable, Sendable {
             let isRight = maxTimestamp == header.maxTimestamp
             return .success(AdmittedBatch(maxTimestamp: isRight ? nil : maxTimestamp))
         } catch {
-            // What follows the last record is no record's fault.
+            // Bytes behind the last record belong to no record, so none is named.
             guard walk.place < header.recordCount else {
                 return .failure(ProduceRefusal(.invalidRecord, "\(error)"))
             }
@@ -218,7 +218,7 @@ struct RecordRules: Equatable, Sendable {
         }
     }
 
-    /// What the topic's settings have against a record; nil if nothing.
+    /// Why the topic's settings refuse a record; nil if they do not.
     @inline(__always)
     private func flaw(
         of record: RecordWalk.Step,
@@ -251,7 +251,7 @@ extension ProduceRefusal {
     /// Refuses a batch that cannot be decompressed or compressed.
     init(_ error: CompressionError) {
         switch error {
-        // A client that can sends the records again in smaller batches.
+        // After this error, some clients send the records again in smaller batches.
         case .tooLarge: self.init(.messageTooLarge, "the batch has \(error)")
         case .damaged: self.init(.invalidRecord, "\(error)")
         // No memory at present: this error is one after which every client tries again.

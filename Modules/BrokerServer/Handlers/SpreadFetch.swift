@@ -15,8 +15,8 @@ struct GuestFetch: Hashable, Sendable {
 ///
 /// Each shard looks for what it has. If that is less than its part of what is wanted, it waits like
 /// for a client of its own, so that nothing is missed between a look and the wait. The first answer
-/// ends the waits of the others. Together they may still have too little, but not for long: then
-/// each is asked again for more than it had.
+/// ends the waits of the others. If together they still have too little, each is asked again for
+/// more than it had.
 ///
 /// - Thread: the event loop of the client's connection.
 /// - Invariant: the request is answered once. Only a read from disk can delay that beyond its

@@ -39,7 +39,9 @@ final class KafkaConnection: ChannelDuplexHandler {
     var fetchSession: FetchSession?
     private(set) var lastActivity = NIODeadline.now()
 
-    /// Not `unowned`, which is counted at every use: the broker lets go of a closed connection.
+    /// A strong reference, since `unowned` costs time at every use.
+    ///
+    /// The cycle ends when the broker forgets the closed connection.
     let broker: Broker
     private let limits: ListenerLimits
     private var context: ChannelHandlerContext?
@@ -83,7 +85,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     /// Whether it stands in the queue of `ClientMemory`.
     var waitsForMemory = false
 
-    // MARK: Patience
+    // MARK: Slow clients
 
     /// Whether the broker looks at this connection once a second.
     private var isWatched = false
@@ -225,7 +227,7 @@ extension KafkaConnection {
         return false
     }
 
-    /// Drops a long text: a client may send 32 KiB, and it would count as nobody's memory.
+    /// The text, or "" if it is long: a client may send 32 KiB, which no limit would count.
     private static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
 
     /// Reads on if that was asked for, or waits for memory.
@@ -343,7 +345,7 @@ extension KafkaConnection {
     private func sendReady() {
         guard let context, !isClosing else { return }
         guard let first = order.release() else { return lookAtUnsent() }
-        // What the socket does not take at once must not hold the room of longer answers.
+        // A slow client gets a buffer of its own: its unsent bytes would hold the large shared one.
         let lags = unsentBytes > 0
         var gathered =
             lags ? KafkaWriter() : KafkaWriter(appendingTo: broker.memory.takeAnswerBuffer())
@@ -407,7 +409,7 @@ extension KafkaConnection {
     }
 }
 
-// MARK: Memory and patience
+// MARK: Memory, and slow clients
 
 extension KafkaConnection {
     /// The memory that a fetch may fill with its answer: a small part of what is left, so that many
@@ -417,8 +419,9 @@ extension KafkaConnection {
         return broker.quotas.areNone ? fairMax : min(fairMax, fetchBytesMax(of: lastClientID))
     }
 
-    /// Whether it is of use to let this connection go on alone: it finishes a request, its client
-    /// is known to take the answer, or it wants something else than records.
+    /// Whether this may be the one connection that goes on while memory is short.
+    ///
+    /// Yes if a request is half read, if the client reads its answers, or if it wants no records.
     ///
     /// A new client asks for metadata first, and must get them while others catch up.
     var mayBeFavored: Bool {

@@ -11,7 +11,7 @@ final class Logins {
     private(set) var users = LoginUsers(ClusterMetadata())
     /// Which tokens are believed; nil for none.
     var tokenRules: TokenRules?
-    /// What takes longer than a turn of the loop may.
+    /// Runs work that takes too long for the event loop.
     let checks: LoginChecks
     /// The users that `users` was made of.
     private var known: [User] = []

@@ -6,7 +6,7 @@ import RaftLog
 ///
 /// Retention needs nothing else, except the size of what cleaning has left.
 ///
-/// - Invariant: a pure function of the committed entries: the same on all replicas, but where
+/// - Invariant: a pure function of the committed entries: the same on all replicas, except where
 ///   records are lost for ever, or older than the commands that end segments.
 struct LogHistory: Equatable, Sendable {
     /// A part of the log between two ends of segments.
@@ -95,7 +95,7 @@ struct LogHistory: Equatable, Sendable {
                 ended.append(segment)
                 if ended.count > Self.countMax { joinSmallestPair() }
             }
-            // An empty one may stand for older records of which nobody knows how new they are.
+            // An empty one may stand for records of unknown age (`Partition.blankState`).
             let newest = open.bytes == 0 ? open.maxTimestamp : -1
             open = Segment(end: end, bytes: 0, maxTimestamp: newest, time: time)
             shareBytes = 0
@@ -155,7 +155,7 @@ struct LogHistory: Equatable, Sendable {
         return history
     }
 
-    /// Stands for the time when a segment ended that no command has ended.
+    /// The end time of a segment that has ended without a command.
     private static let unknownTime = Int64.max
 
     /// Ends a segment that was written before there were commands for it.

@@ -102,7 +102,7 @@ extension Partition {
             && producers.transactions.isCrowded(from: history.ended.last?.end ?? history.start)
     }
 
-    /// Nobody could tell aborted records from others before it.
+    /// Aborted transactions before this offset may be forgotten, so their records must stay gone.
     public var cleanedEndNeeded: Offset { producers.transactions.forgottenEnd }
 
     /// Where a log without new records is cleaned again, since it has more notes than records.

@@ -65,7 +65,7 @@ extension Partition {
                 isOldest: recentRejections.isOldest(producer)
             ) {
             case .accept where producer.kind == .transactional && !isConfirmed:
-                // The client's rights were checked for the transactional id, not for the producer.
+                // Rights were checked only for the transactional id: the producer must be its own.
                 guard let owner = confirmations.transactionalID(of: producer.producerID) else {
                     return confirm(batch, producer, acknowledgement, ticket)
                 }
@@ -135,7 +135,7 @@ extension Partition {
         _ acknowledgement: Acknowledgement,
         _ ticket: ProposalTicket
     ) {
-        // A plain batch only waits for others.
+        // A batch without a transaction needs no id: it only waits behind its producer's others.
         let id = produces.transactionalID(of: ticket) ?? ""
         guard !id.isEmpty || producer.kind == .plain else {
             return produces.end(ticket, .failed(.invalidRequest))

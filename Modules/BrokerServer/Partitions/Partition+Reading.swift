@@ -12,7 +12,7 @@ enum FetchFind {
     case cold
     /// The partition cannot answer.
     case failed(KafkaError)
-    /// The log and the client's have parted: it has records that were never committed.
+    /// The client's log differs from this one: it has records that were never committed.
     case diverged(EpochEnd)
     /// This replica cannot answer yet: it is a leader that is not confirmed, or a follower that has
     /// not applied so much. The client gets the error if that is still so when its wait ends.
@@ -80,7 +80,7 @@ extension Partition {
     /// read segments in no other way.
     ///
     /// - Parameters:
-    ///   - bytesMax: not exceeded, but for the first batch, which is always whole.
+    ///   - bytesMax: not exceeded, except by the first batch, which is always whole.
     ///   - readsCommitted: whether to end before the first open transaction.
     ///   - look: turns the batches into the result, on the reader's thread.
     ///   - completion: called on the event loop; not always in the order in which reads of this
@@ -136,7 +136,7 @@ extension Partition {
         guard let replica else { return .notLeaderOrFollower }
         if let offset, offset < logStartOffset { return .offsetOutOfRange }
         replica.readFailed(error, at: offset)
-        // What the disk has only refused to read must not be skipped.
+        // If the disk has only refused the read, the batch may be whole: it must not be skipped.
         guard replica.isOnlyCopy, !error.mayBeWhole else { return .kafkaStorageError }
         switch error {
         case .entryDamaged, .baseDamaged: return .corruptMessage

@@ -19,7 +19,7 @@ enum ProduceOutcome: Equatable {
     case failed(KafkaError)
 }
 
-/// One partition on this broker: what its Raft group's log means.
+/// One partition on this broker: the state machine of its Raft group.
 ///
 /// - Thread: the event loop of its shard.
 /// - Invariant: `highWatermark` is the offset after the last applied entry and never falls.
@@ -119,7 +119,9 @@ public final class Partition {
     private var vacantSince: NIODeadline?
     /// When the broker began to serve, while this replica has heard of no leader since its start.
     var unledSince: NIODeadline?
-    /// A vacancy that lasts longer may be this replica's own trouble: others know better.
+    /// How long an election may take.
+    ///
+    /// If this replica knows no leader for longer, it may be cut off, and others know better.
     private static let electionMax = TimeAmount.seconds(3)
     /// A leader that is not heard for so many ticks will hardly be heard again.
     ///
@@ -208,7 +210,7 @@ public final class Partition {
 // MARK: The log's meaning
 
 extension Partition: StateMachine {
-    /// Internal topics are the brokers' own.
+    /// False for internal topics, to which only brokers write.
     public var holdsClientRecords: Bool { !(TopicName(topic)?.isInternal ?? false) }
 
     /// Coordinators' partitions rebuild their state from whole batches, others from headers.
@@ -263,7 +265,8 @@ extension Partition: StateMachine {
         if let batch = ProducerBatch(payload) {
             let oldest = producers.transactions.open.first
             commit(batch, row) { payload.copyBytes() }
-            // The bytes between transactions from before this process were never counted.
+            // The next open transaction is older than this process. So the bytes before it were
+            // never counted, and `stableBytes` does not show that there is more to read.
             if let oldest, let next = producers.transactions.open.first, next.bytesBefore == 0,
                 next.firstOffset > oldest.firstOffset, !waitingFetches.isEmpty
             {
@@ -303,11 +306,13 @@ extension Partition: StateMachine {
         producers.commit(marker, index: row.index.rawValue, offset: row.baseOffset)
     }
 
-    /// Takes a command, or an accepted target, which may stand beside a change of members.
+    /// Takes an entry that is no batch: a command, or a change of members.
+    ///
+    /// A change of members may carry the target of a reassignment that the group has accepted.
     private func accept(_ row: EntryRow, _ bytes: [UInt8]) {
         if let command = LogCommand(row, bytes) {
-            // Moved messages were counted when they came. A move follows a trim, and must not lead
-            // to the next one.
+            // A note that moves held messages is not counted: they were counted when they came.
+            // Otherwise the move after a trim could cause the next trim.
             let isMove = applyToDelays(command, row)
             if case .note(let note) = command, !isMove { countNote(note, row) }
             if case .endSegment = command {
@@ -365,7 +370,7 @@ extension Partition: StateMachine {
     /// No snapshot replaces records.
     public func takeSnapshot() -> [UInt8]? { nil }
 
-    /// What the log has come to: cheap to take, since nothing is copied before it changes.
+    /// The state after the applied entries; cheap, since nothing is copied before it changes.
     public func captureState() -> @Sendable () -> [UInt8] {
         var state = PartitionState(
             highWatermark: highWatermark,
@@ -397,7 +402,8 @@ extension Partition: StateMachine {
             history: LogHistory(start: first, ended: [], open: open),
             producers: producers
         )
-        // Notes name results. So the entries that follow lead from today's table to the same one.
+        // Notes hold results, not steps. So the present table ends up the same when the later
+        // entries are applied to it again.
         if !shares.groups.isEmpty { state.sections[.shares] = { [shares] in shares.encoded() } }
         // The entries that follow only move these messages, and do not add them again.
         if let held = delays?.held.added(through: index), !held.isEmpty {

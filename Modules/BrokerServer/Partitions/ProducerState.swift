@@ -305,7 +305,7 @@ extension ProducerState {
             overlay[place] = inFlight
             proposals -= 1
         } else {
-            // Before proposals of ours: they will be dropped when the role change is told.
+            // It comes from another leader. Our proposals stay behind it until `dropProposals`.
             overlay.insert(inFlight, at: place)
         }
     }
@@ -356,7 +356,7 @@ extension ProducerState {
         keep(known, of: batch.producerID)
     }
 
-    /// A marker is committed at `index`: what it says counts, whoever would judge otherwise now.
+    /// A marker is committed at `index`; it is not checked again, since the log has decided.
     mutating func commit(_ marker: TransactionMarker, index: UInt64, offset: Offset) {
         var known = takeKnown(ProducerBatch(marker), index: index)
         let isSameTerm = known.coordinatorEpoch == marker.coordinatorEpoch
@@ -396,7 +396,7 @@ extension ProducerState {
         transactions.forgetAborted(before: end, keeping: kept)
     }
 
-    /// Forgets a tenth of the producers at once, so that the search for them is paid rarely.
+    /// Forgets a tenth of the producers at once, so that the costly search is rare.
     private mutating func forgetOldest() {
         let idle = committed.values.lazy.filter { $0.transactionStart == nil }
         let indexes = idle.map(\.index).sorted()

@@ -19,7 +19,7 @@ struct Retention: Equatable, Sendable {
     ///
     /// A compacted log is cleaned by whole segments, and each needs memory for all of its keys.
     var recordsMax = Int64.max
-    /// Whether the state says all that the records have said: then none of them outlives it.
+    /// Whether a saved state replaces the records before it, so that they can go.
     private var isInState = false
     /// How large the last saved state was; one is saved with every segment.
     var stateBytes: UInt64 = 0
@@ -27,7 +27,7 @@ struct Retention: Equatable, Sendable {
     /// Smaller or younger segments would cost more than they save.
     static let segmentBytesMin: UInt64 = 1 << 20
     private static let segmentMillisecondsMin: Int64 = 60_000
-    /// A segment whose records are all deleted ends so soon, since its files can go then.
+    /// A segment whose records are all deleted ends after this time, so that its files can go.
     private static let worthlessMillisecondsMin: Int64 = 1_000
 
     /// No segment ends and no record is deleted.
@@ -99,7 +99,8 @@ struct Retention: Equatable, Sendable {
 
     /// A segment ends when it has so many bytes.
     ///
-    /// A state must be much smaller than its segment, or where it is all that is kept, no larger.
+    /// A state is saved with each segment. So a segment is at least four times as large as the
+    /// state, or just as large if only the state is kept.
     var fullSegmentBytes: UInt64 { max(segmentBytes, (isInState ? 1 : 4) * stateBytes) }
 
     /// What is to be done with a log now; nil if nothing is.
@@ -128,7 +129,7 @@ struct Retention: Equatable, Sendable {
         let isOld = now - began >= segmentMilliseconds || isExpired(log.open.maxTimestamp, now)
         // If no bytes are kept, even the newest records go, and they can only once it has ended.
         let isUnwanted = bytes == 0 && log.openCount > 0
-        // Neither that nor old timestamps end one with every record.
+        // But it lasts a minute at least, or every record could end a segment.
         let isOver = (isOld || isUnwanted) && now - noticed >= Self.segmentMillisecondsMin
         // Notes alone do not end one every second: each end costs a saved state.
         let isWorthless = log.start >= log.open.end && (!hasNotes || log.open.maxTimestamp >= 0)

@@ -23,7 +23,7 @@ final class Shard {
     let manager: RaftManager
     /// The way to the other shards.
     let others: OtherShards
-    /// What they were told of the partitions here.
+    /// What the other shards were told of the partitions here.
     var announced: [RaftGroupID: PartitionSummary] = [:]
     /// The partitions that are hosted here.
     private(set) var table = PartitionTable()
@@ -40,9 +40,9 @@ final class Shard {
     )
     /// Searches by time and lists of delayed messages: they work on the thread that fetches need.
     private(set) lazy var searches = WorkTurns(eventLoop: eventLoop, underWayMax: 4)
-    /// What answers the requests of consumer groups.
+    /// Answers the requests of consumer groups.
     private(set) lazy var coordinator = ConsumerGroupCoordinator(self)
-    /// What coordinates transactions; the broker sets it before there are partitions.
+    /// Coordinates transactions; the broker sets it before there are partitions.
     var transactions: TransactionCoordinator?
     /// Asks the coordinators of transactions; the broker sets it.
     var transactionVerifier: (any TransactionVerifier)?
@@ -50,13 +50,13 @@ final class Shard {
     var recordWriter: RecordWriter?
     /// What is kept for share groups.
     private(set) lazy var shares = ShareService(self)
-    /// What takes partitions to other brokers.
+    /// Moves partitions to other brokers.
     private(set) lazy var reassigner = Reassigner(self)
-    /// What keeps the logs from growing for ever.
+    /// Keeps the logs from growing for ever.
     private(set) lazy var upkeep = LogUpkeep(self)
     /// What partitions share for the messages that they hold back.
     private(set) lazy var delays = DelayService(self)
-    /// What takes longer than a turn of the loop may.
+    /// Runs work that takes too long for the event loop.
     let background: BackgroundWork
     /// What the whole broker shares; only the broker replaces it.
     private(set) var shared: SharedState

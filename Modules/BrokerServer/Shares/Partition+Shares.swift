@@ -55,7 +55,7 @@ extension Partition {
         }
     }
 
-    /// What decides for the share groups of this partition; nil unless this replica leads.
+    /// Decides for the share groups of this partition; nil unless this replica leads.
     func leadShares() -> ShareLeader? {
         guard shareLeader == nil, isConfirmedLeader, let replica, let shard = observer else {
             return shareLeader

@@ -28,7 +28,7 @@ final class PendingShareFetch: WaitingFetch {
     private var isWoken = false
     private var mustEnd = false
 
-    /// The most bytes of one answer, but for its first batch.
+    /// The most bytes of one answer; its first batch may be larger.
     private static let bytesMax = 8 << 20
     /// An error waits so long for records of other partitions: clients ask again at once.
     private static let errorPause = TimeAmount.milliseconds(50)

@@ -98,8 +98,8 @@ extension Partition {
     /// - Parameters:
     ///   - adds: whether the coordinator is to add the partition to the transaction.
     ///   - user: whose share of the open and the aborted transactions is used.
-    ///   - enter: called on the event loop, perhaps before this returns. After `none` it appends
-    ///     the batch before it returns: what comes later needs another look.
+    ///   - enter: called on the event loop, perhaps before this returns. After `none` it must
+    ///     append the batch before it returns: a marker could come at any later time.
     func enterTransaction(
         _ transactionalID: String,
         producerID: Int64,
@@ -112,7 +112,7 @@ extension Partition {
         guard !transactionalID.isEmpty else { return enter(.invalidRequest) }
         if !confirmations.contains(producerID), let known = producers.standing(of: producerID) {
             if epoch < known.epoch { return enter(.invalidProducerEpoch) }
-            // The client's rights were checked for the transactional id, not for the producer.
+            // Rights were checked only for the transactional id: the producer must be its own.
             if known.isOpen, epoch == known.epoch,
                 let owner = confirmations.transactionalID(of: producerID)
             {

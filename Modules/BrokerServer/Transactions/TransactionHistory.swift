@@ -4,7 +4,7 @@ import Model
 /// The transactions in a partition's log that matter to its readers: those that have not ended, and
 /// those whose records do not count.
 ///
-/// - Invariant: a pure function of the committed entries, but for `Open.bytesBefore` and for old
+/// - Invariant: a pure function of the committed entries, except for `Open.bytesBefore` and for old
 ///   aborted transactions of which this replica's cleaning has left no record.
 struct TransactionHistory: Equatable, Sendable {
     /// A transaction that has not ended.
@@ -86,7 +86,7 @@ struct TransactionHistory: Equatable, Sendable {
         while let first = aborted.first, first.lastOffset < start { aborted.removeFirst() }
     }
 
-    /// Forgets the aborted ones that end before an offset, but for the latest `kept`.
+    /// Forgets the aborted ones that end before an offset, except the latest `kept`.
     ///
     /// - Returns: whether there were any.
     mutating func forgetAborted(before end: Offset, keeping kept: Int) -> Bool {
@@ -112,7 +112,7 @@ struct TransactionHistory: Equatable, Sendable {
         var found: [AbortedTransaction] = []
         for transaction in aborted[aborted.partitioningIndex { $0.lastOffset >= start }...] {
             if transaction.firstOffset < end { found.append(transaction) }
-            // Those that ended later began behind what was stable then.
+            // All that ended later began at this last stable offset or behind it.
             if transaction.lastStableOffset >= end { break }
         }
         return found.sorted { $0.firstOffset < $1.firstOffset }
@@ -120,7 +120,9 @@ struct TransactionHistory: Equatable, Sendable {
 }
 
 extension RandomAccessCollection where Index == Int {
-    /// The place of the first element that has a property which all after it have, too.
+    /// Binary search for the first element that has a property; `endIndex` if none has it.
+    ///
+    /// All elements behind that one must have the property, too.
     func partitioningIndex(where hasProperty: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)
         while low < high {

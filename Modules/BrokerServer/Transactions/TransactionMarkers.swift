@@ -41,8 +41,9 @@ final class TransactionMarkers: TransactionMarkerSender {
     private static let pauses = (first: TimeAmount.milliseconds(100), last: TimeAmount.seconds(3))
     /// After so many attempts, about half a minute, a warning is logged.
     private static let attemptsLogged = 15
-    /// A topic that the metadata lack for longer is deleted: a controller that no longer leads
-    /// does not go on answering for so long.
+    /// A topic counts as deleted when the metadata have lacked it for so long.
+    ///
+    /// A former controller leader, which may not know the topic, stops answering before that.
     private static let deletionPause = TimeAmount.seconds(5)
 
     init(_ broker: Broker) {

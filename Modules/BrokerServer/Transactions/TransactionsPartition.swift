@@ -38,8 +38,8 @@ struct TransactionEnding: Equatable, Sendable {
 /// - Thread: the event loop of the partition's Raft group only.
 /// - Invariant: an id has one change under way at a time. A client hears of a change once it is
 ///   committed, and so does every partition. A transaction is complete once all of its partitions
-///   have committed its end, in the term that has told them. What is answered without a change was
-///   true while a majority knew no other coordinator: an old one would let late batches in.
+///   have told the present coordinator that its end is committed. An answer without a change waits
+///   until a majority has confirmed this coordinator: a former one would let late batches in.
 final class TransactionsPartition {
     /// What the partition needs of its broker.
     struct Surroundings {
@@ -208,7 +208,7 @@ extension TransactionsPartition {
     ///
     /// - Parameters:
     ///   - freshID: an unused producer id, if one was fetched.
-    ///   - isProven: whether this broker has led since the request came.
+    ///   - isProven: whether a majority has confirmed this coordinator since the request came.
     private func take(_ job: Job, freshID: Int64? = nil, isProven: Bool = false) {
         if let error = unavailable { return job.refuse(error) }
         let current = store[job.id]
@@ -355,7 +355,7 @@ extension TransactionsPartition {
         }
     }
 
-    /// When a transaction has lasted too long: a clock that is set later changes nothing.
+    /// When a transaction times out; later changes of the machine's clock do not move that.
     private func deadline(of metadata: TransactionMetadata) -> NIODeadline {
         let now = surroundings.clock()
         let timeout = Int64(max(0, metadata.timeoutMilliseconds))

@@ -100,7 +100,7 @@ struct AssignmentTask: Sendable {
         if let visibility = member.visibility {
             return found.filter { visibility.includes(topics[$0].name) }
         }
-        // Until its rights are known, it is taken to see what the group has read so far.
+        // Until its rights are known, we assume that it sees what the group has read so far.
         var read: Set<TopicID> = []
         for member in members.values { read.formUnion(member.target.lazy.map(\.topic)) }
         return found.filter { read.contains(topics[$0].id) }

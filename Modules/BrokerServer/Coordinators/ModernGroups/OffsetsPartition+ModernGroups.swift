@@ -11,11 +11,11 @@ struct ModernGroupSurroundings {
     var topics: () -> any TopicCatalog = { ClusterMetadata() }
     /// The times of a group, as its settings say.
     var timing: (String, ModernGroupKind) -> GroupTiming = { _, _ in GroupTiming() }
-    /// What computes the targets of large groups; without it all are computed here.
+    /// Computes the targets of large groups; without it all are computed here.
     var assigning: BackgroundWork?
     /// Lets the addresses of clients take turns at that.
     var assigningTurns: WorkTurns?
-    /// What compares patterns with topics; without it that is done here.
+    /// Compares patterns with topics; without it that is done here.
     var matching: BackgroundWork?
     /// Lets the addresses of clients take turns at that.
     var matchingTurns: WorkTurns?
