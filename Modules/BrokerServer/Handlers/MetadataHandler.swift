@@ -88,7 +88,6 @@ enum MetadataHandler {
         broker.longRequests.answer(request, .metadata) {
             RequestDivider.cut(topics, topicsMax).map { piece in
                 var part = body
-                part.allowAutoTopicCreation = false
                 part.topics = piece.map { info in
                     var topic = MetadataRequest.MetadataRequestTopic()
                     topic.name = info.name.text
@@ -141,12 +140,13 @@ enum MetadataHandler {
     }
 
     /// The topics that the request names, that do not exist and that it may create; each once.
-    private static func toCreate(
+    static func toCreate(
         _ body: MetadataRequest,
         _ broker: Broker,
         _ request: KafkaRequest
     ) -> [String] {
-        guard broker.options.autoCreateTopics,
+        // The parts of a request for all topics name them, and one may have been deleted since.
+        guard broker.options.autoCreateTopics, !request.isOfAllTopics,
             request.version < 4 || body.allowAutoTopicCreation, broker.metadata.isConfirmed
         else { return [] }
         let access = request.access

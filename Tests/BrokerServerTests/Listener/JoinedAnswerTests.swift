@@ -32,10 +32,29 @@ import Testing
         let manual = try ManualBroker()
         defer { manual.close() }
         manual.createTopic("t")
+        let part = try partOfAllTopics(version: 12, manual)
+        let brokers = part.brokers(of: manual.broker)
+        let topics = MetadataHandler.topics(manual.broker, brokers, part, naming("gone", "t"), [:])
+        #expect(topics.map(\.name) == ["t"])
+    }
+
+    /// Before version 4 a request cannot say that it wants no topics to be created.
+    @Test func `a topic that is deleted while all are listed is not created again`() throws {
+        let manual = try ManualBroker(options: { $0.autoCreateTopics = true })
+        defer { manual.close() }
+        manual.createTopic("t")
+        var part = try partOfAllTopics(version: 1, manual)
+        let body = naming("gone", "t")
+        #expect(MetadataHandler.toCreate(body, manual.broker, part).isEmpty)
+        part.isOfAllTopics = false
+        #expect(MetadataHandler.toCreate(body, manual.broker, part) == ["gone"])
+    }
+
+    private func partOfAllTopics(version: Int16, _ manual: ManualBroker) throws -> KafkaRequest {
         let client = try manual.connect()
-        let part = KafkaRequest(
+        return KafkaRequest(
             api: .metadata,
-            version: 12,
+            version: version,
             correlationID: 1,
             clientID: "",
             connection: try client.pipeline.syncOperations.handler(type: KafkaConnection.self),
@@ -44,14 +63,15 @@ import Testing
             arrival: .now(),
             isOfAllTopics: true
         )
+    }
+
+    private func naming(_ names: String...) -> MetadataRequest {
         var body = MetadataRequest()
-        body.topics = ["gone", "t"].map { name in
+        body.topics = names.map { name in
             var topic = MetadataRequest.MetadataRequestTopic()
             topic.name = name
             return topic
         }
-        let brokers = part.brokers(of: manual.broker)
-        let topics = MetadataHandler.topics(manual.broker, brokers, part, body, [:])
-        #expect(topics.map(\.name) == ["t"])
+        return body
     }
 }
