@@ -78,8 +78,10 @@ struct ChangesUnderWay {
             let body = try? IncrementalAlterConfigsRequest(reading: &reader, version: version)
             resources = body?.resources.map { ($0.resourceType, $0.resourceName) }
         }
-        // 2 is a topic. What holds for all brokers counts for every topic.
-        guard let resources, resources.allSatisfy({ $0.type == 2 }) else { return nil }
+        // What holds for all brokers counts for every topic.
+        guard let resources, resources.allSatisfy({ $0.type == ConfigResourceType.topic }) else {
+            return nil
+        }
         return Set(resources.map(\.name))
     }
 

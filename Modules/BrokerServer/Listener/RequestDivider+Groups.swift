@@ -4,9 +4,7 @@ extension RequestDivider {
     static let consumerGroupDescribe = RequestDivider(isOneByOne: true) {
         (request: ConsumerGroupDescribeRequest) in
         cut(request.groupIds.once(by: \.self), describedGroupsMax).map {
-            var part = request
-            part.groupIds = $0
-            return part
+            request.replacing(\.groupIds, with: $0)
         }
     } join: { (whole: inout ConsumerGroupDescribeResponse, part) in
         whole.groups += part.groups
@@ -15,9 +13,7 @@ extension RequestDivider {
     static let shareGroupDescribe = RequestDivider(isOneByOne: true) {
         (request: ShareGroupDescribeRequest) in
         cut(request.groupIds.once(by: \.self), describedGroupsMax).map {
-            var part = request
-            part.groupIds = $0
-            return part
+            request.replacing(\.groupIds, with: $0)
         }
     } join: { (whole: inout ShareGroupDescribeResponse, part) in
         whole.groups += part.groups

@@ -86,14 +86,21 @@ struct RequestDivider: Sendable {
     }
 }
 
+extension KafkaMessage {
+    /// A copy in which one field has another value.
+    func replacing<Value>(_ field: WritableKeyPath<Self, Value>, with value: Value) -> Self {
+        var copy = self
+        copy[keyPath: field] = value
+        return copy
+    }
+}
+
 // MARK: The APIs
 
 extension RequestDivider {
     static let produce = RequestDivider { (request: ProduceRequest) in
         cut(request.topicData, \.partitionData, 1_000).map {
-            var part = request
-            part.topicData = $0
-            return part
+            request.replacing(\.topicData, with: $0)
         }
     } join: { (whole: inout ProduceResponse, part) in
         whole.responses.add(part.responses, \.partitionResponses, name: \.name)
@@ -103,20 +110,14 @@ extension RequestDivider {
         // The handler sees only the repetitions within one part.
         let topics = request.topics
             .withoutRepeated(\.partitions, name: \.name, number: \.partitionIndex)
-        return cut(topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        return cut(topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout ListOffsetsResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     static let metadata = RequestDivider(isOneByOne: true) { (request: MetadataRequest) in
         cut((request.topics ?? []).once(by: \.reference), metadataTopicsMax).map {
-            var part = request
-            part.topics = $0
-            return part
+            request.replacing(\.topics, with: $0)
         }
     } join: { (whole: inout MetadataResponse, part) in
         whole.topics += part.topics
@@ -126,11 +127,7 @@ extension RequestDivider {
     static let metadataTopicsMax = 50
 
     static let offsetForLeaderEpoch = RequestDivider { (request: OffsetForLeaderEpochRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout OffsetForLeaderEpochResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.topic)
     }
@@ -138,9 +135,7 @@ extension RequestDivider {
     static let describeProducers = RequestDivider(isOneByOne: true) {
         (request: DescribeProducersRequest) in
         cut(request.topicsOnce, \.partitionIndexes, DescribeProducersHandler.itemsMax).map {
-            var part = request
-            part.topics = $0
-            return part
+            request.replacing(\.topics, with: $0)
         }
     } join: { (whole: inout DescribeProducersResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
@@ -163,21 +158,13 @@ extension RequestDivider {
     }
 
     static let offsetCommit = RequestDivider { (request: OffsetCommitRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout OffsetCommitResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     static let txnOffsetCommit = RequestDivider { (request: TxnOffsetCommitRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout TxnOffsetCommitResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
     }
@@ -185,16 +172,10 @@ extension RequestDivider {
     /// Before version 8 a request names one group and its topics, from then on groups.
     static let offsetFetch = RequestDivider(isOneByOne: true) { (request: OffsetFetchRequest) in
         let topics = cut(request.topics ?? [], \.partitionIndexes, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
+            request.replacing(\.topics, with: $0)
         }
         return topics
-            + divided(request.groups).map {
-                var part = request
-                part.groups = [$0]
-                return part
-            }
+            + divided(request.groups).map { request.replacing(\.groups, with: [$0]) }
     } join: { (whole: inout OffsetFetchResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
@@ -230,9 +211,7 @@ extension RequestDivider {
 
     static let findCoordinator = RequestDivider { (request: FindCoordinatorRequest) in
         cut(request.coordinatorKeys.once(by: \.self), 1_000).map {
-            var part = request
-            part.coordinatorKeys = $0
-            return part
+            request.replacing(\.coordinatorKeys, with: $0)
         }
     } join: { (whole: inout FindCoordinatorResponse, part) in
         whole.coordinators += part.coordinators
@@ -243,31 +222,21 @@ extension RequestDivider {
 
     static let deleteGroups = RequestDivider(isOneByOne: true) { (request: DeleteGroupsRequest) in
         cut(request.groupsNames.once(by: \.self), deletedGroupsMax).map {
-            var part = request
-            part.groupsNames = $0
-            return part
+            request.replacing(\.groupsNames, with: $0)
         }
     } join: { (whole: inout DeleteGroupsResponse, part) in
         whole.results += part.results
     }
 
     static let offsetDelete = RequestDivider(isOneByOne: true) { (request: OffsetDeleteRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout OffsetDeleteResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
     }
 
     static let leaveGroup = RequestDivider { (request: LeaveGroupRequest) in
-        cut(request.members, 100).map {
-            var part = request
-            part.members = $0
-            return part
-        }
+        cut(request.members, 100).map { request.replacing(\.members, with: $0) }
     } join: { (whole: inout LeaveGroupResponse, part) in
         whole.members += part.members
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
@@ -279,9 +248,7 @@ extension RequestDivider {
     static let describeGroups = RequestDivider(isOneByOne: true) {
         (request: DescribeGroupsRequest) in
         cut(request.groups.once(by: \.self), describedGroupsMax).map {
-            var part = request
-            part.groups = $0
-            return part
+            request.replacing(\.groups, with: $0)
         }
     } join: { (whole: inout DescribeGroupsResponse, part) in
         whole.groups += part.groups
@@ -293,58 +260,36 @@ extension RequestDivider {
     static let describeTransactions = RequestDivider(isOneByOne: true) {
         (request: DescribeTransactionsRequest) in
         cut(request.transactionalIds.once(by: \.self), describedTransactionsMax).map {
-            var part = request
-            part.transactionalIds = $0
-            return part
+            request.replacing(\.transactionalIds, with: $0)
         }
     } join: { (whole: inout DescribeTransactionsResponse, part) in
         whole.transactionStates += part.transactionStates
     }
 
     static let createTopics = RequestDivider(isOneByOne: true) { (request: CreateTopicsRequest) in
-        cut(request.topics, 100).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, 100).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout CreateTopicsResponse, part) in
         whole.topics += part.topics
         whole.throttleTimeMs = max(whole.throttleTimeMs, part.throttleTimeMs)
     }
 
     static let deleteTopics = RequestDivider(isOneByOne: true) { (request: DeleteTopicsRequest) in
-        let named = cut(request.topicNames, 100).map {
-            var part = request
-            part.topicNames = $0
-            return part
-        }
+        let named = cut(request.topicNames, 100).map { request.replacing(\.topicNames, with: $0) }
         return named
-            + cut(request.topics, 100).map {
-                var part = request
-                part.topics = $0
-                return part
-            }
+            + cut(request.topics, 100).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout DeleteTopicsResponse, part) in
         whole.responses += part.responses
         whole.throttleTimeMs = max(whole.throttleTimeMs, part.throttleTimeMs)
     }
 
     static let deleteRecords = RequestDivider(isOneByOne: true) { (request: DeleteRecordsRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout DeleteRecordsResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
     }
 
     static let createAcls = RequestDivider(isOneByOne: true) { (request: CreateAclsRequest) in
-        cut(request.creations, 500).map {
-            var part = request
-            part.creations = $0
-            return part
-        }
+        cut(request.creations, 500).map { request.replacing(\.creations, with: $0) }
     } join: { (whole: inout CreateAclsResponse, part) in
         whole.results += part.results
     }
@@ -353,11 +298,7 @@ extension RequestDivider {
     static let deletedRulesMax = 50
 
     static let deleteAcls = RequestDivider(isOneByOne: true) { (request: DeleteAclsRequest) in
-        cut(request.filters, deletedRulesMax).map {
-            var part = request
-            part.filters = $0
-            return part
-        }
+        cut(request.filters, deletedRulesMax).map { request.replacing(\.filters, with: $0) }
     } join: { (whole: inout DeleteAclsResponse, part) in
         whole.filterResults += part.filterResults
     }
@@ -368,9 +309,7 @@ extension RequestDivider {
     static let describeConfigs = RequestDivider(isOneByOne: true) {
         (request: DescribeConfigsRequest) in
         cut(request.resources.once(by: \.reference), describedResourcesMax).map {
-            var part = request
-            part.resources = $0
-            return part
+            request.replacing(\.resources, with: $0)
         }
     } join: { (whole: inout DescribeConfigsResponse, part) in
         whole.results += part.results
@@ -378,33 +317,21 @@ extension RequestDivider {
 
     static let alterConfigs = RequestDivider(isOneByOne: true) {
         (request: AlterConfigsRequest) in
-        cut(request.resources, 20).map {
-            var part = request
-            part.resources = $0
-            return part
-        }
+        cut(request.resources, 20).map { request.replacing(\.resources, with: $0) }
     } join: { (whole: inout AlterConfigsResponse, part) in
         whole.responses += part.responses
     }
 
     static let incrementalAlterConfigs = RequestDivider(isOneByOne: true) {
         (request: IncrementalAlterConfigsRequest) in
-        cut(request.resources, 20).map {
-            var part = request
-            part.resources = $0
-            return part
-        }
+        cut(request.resources, 20).map { request.replacing(\.resources, with: $0) }
     } join: { (whole: inout IncrementalAlterConfigsResponse, part) in
         whole.responses += part.responses
     }
 
     static let createPartitions = RequestDivider(isOneByOne: true) {
         (request: CreatePartitionsRequest) in
-        cut(request.topics, 100).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, 100).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout CreatePartitionsResponse, part) in
         whole.results += part.results
         whole.throttleTimeMs = max(whole.throttleTimeMs, part.throttleTimeMs)
@@ -412,22 +339,14 @@ extension RequestDivider {
 
     static let alterClientQuotas = RequestDivider(isOneByOne: true) {
         (request: AlterClientQuotasRequest) in
-        cut(request.entries, 100).map {
-            var part = request
-            part.entries = $0
-            return part
-        }
+        cut(request.entries, 100).map { request.replacing(\.entries, with: $0) }
     } join: { (whole: inout AlterClientQuotasResponse, part) in
         whole.entries += part.entries
     }
 
     static let alterPartitionReassignments = RequestDivider(isOneByOne: true) {
         (request: AlterPartitionReassignmentsRequest) in
-        cut(request.topics, \.partitions, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
-        }
+        cut(request.topics, \.partitions, 1_000).map { request.replacing(\.topics, with: $0) }
     } join: { (whole: inout AlterPartitionReassignmentsResponse, part) in
         whole.responses.add(part.responses, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
@@ -436,9 +355,7 @@ extension RequestDivider {
     static let listPartitionReassignments = RequestDivider(isOneByOne: true) {
         (request: ListPartitionReassignmentsRequest) in
         cut(request.topics ?? [], \.partitionIndexes, 1_000).map {
-            var part = request
-            part.topics = $0
-            return part
+            request.replacing(\.topics, with: $0)
         }
     } join: { (whole: inout ListPartitionReassignmentsResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)

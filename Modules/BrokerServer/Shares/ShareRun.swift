@@ -155,11 +155,6 @@ struct ShareDeliveries: Equatable, Sendable {
 
     /// The place of the first run that ends at or after an offset.
     private func place(of offset: Int64) -> Int {
-        var (low, high) = (0, runs.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if runs[middle].last >= offset { high = middle } else { low = middle + 1 }
-        }
-        return low
+        runs.partitioningIndex { $0.last >= offset }
     }
 }
