@@ -127,6 +127,8 @@ public final class ProgressRegistry: Sendable {
         var count: UInt64
         /// For how long it has neither advanced nor been idle.
         var standing: Duration
+        /// The same, if what it has done since the last look is not counted.
+        var standingAtLastLook: Duration
     }
 
     /// All parts, in the order in which they were registered.
@@ -137,7 +139,8 @@ public final class ProgressRegistry: Sendable {
                 return Part(
                     name: $0.name,
                     count: $0.count(),
-                    standing: isAlive ? .zero : $0.lastAlive.duration(to: now)
+                    standing: isAlive ? .zero : $0.lastAlive.duration(to: now),
+                    standingAtLastLook: $0.lastAlive.duration(to: now)
                 )
             }
         }

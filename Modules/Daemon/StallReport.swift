@@ -30,7 +30,8 @@ struct StallReport {
     /// The first line says what stands still; below it is what everything else does.
     var text: String {
         let names = stalled.map { name in
-            let standing = parts.first { $0.name == name }?.standing ?? .zero
+            // It may have gone on since it was found stalled.
+            let standing = parts.first { $0.name == name }?.standingAtLastLook ?? .zero
             return "\(name) for \(standing.components.seconds) s"
         }
         var lines = ["no progress: \(names.joined(separator: ", ")); the watchdog is not fed"]

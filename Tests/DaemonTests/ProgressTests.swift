@@ -164,6 +164,17 @@ import Testing
         )
     }
 
+    @Test func `a stall that has just ended is reported with its length`() {
+        let loop = registry.ticking("event loop", patience: .seconds(3))
+        loop.advance()
+        _ = registry.look(now: start)
+        let now = start + .seconds(40)
+        let stalled = registry.look(now: now).stalled
+        loop.advance()
+        let report = StallReport(stalled: stalled, progress: registry, threads: [], now: now)
+        #expect(report.text.hasPrefix("no progress: event loop for 40 s;"))
+    }
+
     @Test func `the kernel tells of every thread what it does`() throws {
         let (held, holding) = (WakeSignal(), WakeSignal())
         NamedThread.start(name: "held (one)") {
