@@ -63,7 +63,7 @@ extension BrokerSettings {
         options.scrubPeriod = TimeAmount(scrubPeriod)
         options.checksRecords = recordValidation == .full
         options.compactionMemoryBytes = compactionMemoryBytes
-        options.limits.memoryMax = clientMemoryMax
+        options.limits.memoryMax = clientMemoryMax(of: ProcessLimits.memoryMax())
         return options
     }
 
@@ -74,9 +74,29 @@ extension BrokerSettings {
         return ShardMap(count: shards ?? min(max(1, cores - 1), ShardMap.countMax))
     }
 
-    /// The memory for requests and answers of clients: as set, or as the unit allows.
-    private var clientMemoryMax: Int {
-        let usual = ProcessLimits.memoryMax().map { $0 / 4 } ?? 256 << 20
+    /// The memory for requests and answers of clients: as set, or as the unit's limit allows.
+    private func clientMemoryMax(of limit: Int?) -> Int {
+        let usual = limit.map { $0 / 4 } ?? 256 << 20
         return clientMemoryBytes ?? max(usual, 64 << 20, 4 * messageBytesMax)
+    }
+
+    /// A sentence for an operator if these settings may take more than `limit` bytes of memory.
+    ///
+    /// The kernel does not always end such a process: it may stand still for minutes instead.
+    func memoryShortage(limit: Int) -> String? {
+        let uses = [
+            // Its code and threads, and some hundred partitions.
+            ("the program", 48 << 20),
+            ("client_memory_bytes", clientMemoryMax(of: limit)),
+            ("tail_cache_bytes", log.tailCacheBytes),
+            ("compaction_memory_bytes", compactionMemoryBytes),
+        ]
+        let needed = uses.reduce(0) { $0 + $1.1 }
+        guard needed > limit else { return nil }
+        let list = uses.map { "\($0) \($1 >> 20)" }.joined(separator: ", ")
+        return """
+            it may have \(limit >> 20) MiB of memory and may need \(needed >> 20) (\(list)): \
+            raise MemoryMax= of the unit, or lower these settings
+            """
     }
 }

@@ -111,6 +111,9 @@ public final class BrokerDaemon: Sendable {
 
     /// Opens the data directories and starts all Raft groups in them.
     public func recover() async throws {
+        if let shortage = ProcessLimits.memoryMax().flatMap(settings.memoryShortage) {
+            common.warn(ofMemoryShortage: shortage)
+        }
         try requireFirstDirectory()
         try common.makeDataDirectory()
         let state: BrokerStateFile

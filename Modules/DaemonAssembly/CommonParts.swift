@@ -267,6 +267,11 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         return options
     }
 
+    /// Logs that the settings may take more memory than the system allows.
+    public func warn(ofMemoryShortage shortage: String) {
+        LogLines.memoryLimitLow(shortage, logger)
+    }
+
     /// From which of this machine's addresses other daemons are called.
     var peerSource: SocketAddress? {
         sourceAddress(advertised: settings.advertisedPeer, listener: settings.peerListener)

@@ -29,6 +29,13 @@ enum LogLines {
         logger.warning("\(sentence)", metadata: fields(name, .certificateInDoubt))
     }
 
+    static func memoryLimitLow(_ shortage: String, _ logger: Logger) {
+        logger.warning(
+            "Under load this daemon may stall or be killed: \(shortage)",
+            metadata: ["message-id": "\(MessageID.memoryLimitLow)"]
+        )
+    }
+
     static func tokenKeysRefused(_ error: any Error, _ logger: Logger) {
         logger.error("The keys that tokens are checked with stay as they were: \(error)")
     }

@@ -21,6 +21,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let daemonFailed = MessageID("07ffd9ec02f94fa3895e7b372eff4d5b")
     /// A limit of the system is too low for the daemon to start.
     public static let limitTooLow = MessageID("ef02e1ad93734b5ea915615db9819227")
+    /// The settings may take more memory than the system allows.
+    public static let memoryLimitLow = MessageID("ae8fd63acf1941899431a851c1501946")
     /// The settings file is refused.
     public static let settingsRefused = MessageID("5b4537316ae84f58a1c1c10416ed2d60")
     /// The settings were read again.
@@ -165,23 +167,19 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     /// Every id, in the catalog's order.
     public static let all: [MessageID] = [
         daemonReady, daemonStopping, daemonWaitsToStop, daemonStopped, daemonFailed, limitTooLow,
-        settingsRefused, settingsReloaded, storageFailed, progressStalled, progressResumed,
-        logEntriesDropped, logEntriesSuppressed, auditLinesLost, clusterCreated, clusterMismatch,
-        featureLevelRaised, controllerElected, controllerNotAdded, controllerAdded,
-        controllerRemoved, brokerOnline, brokerOffline, brokerStopped, brokerRefused,
-        topicCreated, topicGrows,
-        topicDeleted, topicAltered, settingChanged, quotaChanged, userChanged, accessRulesChanged,
-        loginRefused, accessDenied, raftGroupsStarting, raftGroupsStopping, raftGroupStarted,
-        raftGroupStopped,
-        raftGroupKept, reassignmentStarted, reassignmentFinished, replicaReplaced,
-        partitionRecovered, leaderElected,
-        leaderLost, quorumLost, logTruncated, replicaSuspect, logFileDamaged, entryDamaged,
-        entryRepaired, entryMended, entryLost, diskSlow, linkSlow, diskLow, diskFull, diskHasRoom,
-        directoryMissing, transactionHangs, transactionEnded, troubleBegan,
-        messagesNotRead, unitNotStarted, messageRejected, messageLockLost,
-        messagesWait, halfMessageDecided,
-        peerRefused, clientRefused,
-        certificateTaken, certificateRefused, certificateExpires, certificateOfAnother,
-        certificateInDoubt,
+        memoryLimitLow, settingsRefused, settingsReloaded, storageFailed, progressStalled,
+        progressResumed, logEntriesDropped, logEntriesSuppressed, auditLinesLost, clusterCreated,
+        clusterMismatch, featureLevelRaised, controllerElected, controllerNotAdded, controllerAdded,
+        controllerRemoved, brokerOnline, brokerOffline, brokerStopped, brokerRefused, topicCreated,
+        topicGrows, topicDeleted, topicAltered, settingChanged, quotaChanged, userChanged,
+        accessRulesChanged, loginRefused, accessDenied, raftGroupsStarting, raftGroupsStopping,
+        raftGroupStarted, raftGroupStopped, raftGroupKept, reassignmentStarted,
+        reassignmentFinished, replicaReplaced, partitionRecovered, leaderElected, leaderLost,
+        quorumLost, logTruncated, replicaSuspect, logFileDamaged, entryDamaged, entryRepaired,
+        entryMended, entryLost, diskSlow, linkSlow, diskLow, diskFull, diskHasRoom,
+        directoryMissing, transactionHangs, transactionEnded, troubleBegan, messagesNotRead,
+        unitNotStarted, messageRejected, messageLockLost, messagesWait, halfMessageDecided,
+        peerRefused, clientRefused, certificateTaken, certificateRefused, certificateExpires,
+        certificateOfAnother, certificateInDoubt,
     ]
 }

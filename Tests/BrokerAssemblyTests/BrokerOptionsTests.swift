@@ -27,6 +27,17 @@ import Testing
         #expect(changed.sessionTimeoutMax == .seconds(2))
     }
 
+    @Test func `settings that may take more memory than the unit allows are named`() throws {
+        #expect(try settings().memoryShortage(limit: 256 << 20) == nil)
+        #expect(
+            try settings("tail_cache_bytes: 1GiB").memoryShortage(limit: 1 << 30) == """
+                it may have 1024 MiB of memory and may need 1392 (the program 48, \
+                client_memory_bytes 256, tail_cache_bytes 1024, compaction_memory_bytes 64): \
+                raise MemoryMax= of the unit, or lower these settings
+                """
+        )
+    }
+
     @Test func `number, rack and disks reach the broker`() throws {
         let options = try settings("rack: east\ndata_directories: [/a, /b]\n").brokerOptions
         #expect(options.brokerID == 0)

@@ -47,16 +47,23 @@ eq "the slice's memory is held at four fifths of the machine's" "$(awk -v high="
 )" yes
 
 section "MemoryMax"
-# The newest batches are kept in memory, up to tail_cache_bytes, 64 MiB: more than there is.
-t "brokerd starts with 48 MiB" limit MemoryMax=48M
-eq "which is what the kernel enforces" "$(group brokerd memory.max)" $((48 << 20))
+t "brokerd starts with 128 MiB" limit MemoryMax=128M
+eq "which is what the kernel enforces" "$(group brokerd memory.max)" $((128 << 20))
+has "it warns that its settings may take more" "$(j -u brokerd -p warning -o cat)" \
+    "it may have 128 MiB of memory and may need 240"
 t "a topic is made" martlet topic create large --partitions 1 --replication-factor 1
 line=$(head -c 450000 /dev/urandom | base64 -w 0)
 # One after the other, so that the number of messages that are acknowledged is known.
+: >/tmp/produced
 for number in $(seq 200); do
     echo "$number $line"
 done 2>/dev/null | produce large -X message.send.max.retries=0 -X max.in.flight.requests.per.connection=1 \
-    -X queue.buffering.max.kbytes=4000 -vvv >/tmp/produced 2>&1
+    -X queue.buffering.max.kbytes=4000 -vvv >/tmp/produced 2>&1 &
+wait_for 60 '[ "$(grep -c "Message delivered .* on broker" /tmp/produced)" -ge 20 ]'
+# A process that grows into its limit may only be slowed down, for ever. With a limit far below what
+# it holds already, the kernel has to end it.
+echo $((4 << 20)) >/sys/fs/cgroup/martlet.slice/brokerd.service/memory.max
+wait
 acknowledged=$(grep -c 'Message delivered .* on broker' /tmp/produced)
 wait_for 20 'j _PID=1 UNIT=brokerd.service -o cat | grep -q oom-kill'
 has "the kernel ends the daemon, and the journal says so" "$(j _PID=1 UNIT=brokerd.service -o cat)" \
