@@ -22,7 +22,8 @@ extension ClusterController {
         let plan = ReconcilePlan(
             store.metadata,
             acceptedCopies: leaderState.acceptedCopies,
-            awaited: leaderState.awaited.ids
+            awaited: leaderState.awaited.ids,
+            formerTerms: leaderState.formerTerms
         ) { leaderState.tracker.report(of: $0) }
         self.leaderState?.orders.forgetFailures(besides: plan)
         logMissing(plan.missing)

@@ -55,6 +55,7 @@ public actor ClusterController {
         let epoch: ControllerEpoch
         var tracker: BrokerTracker
         var leaders = LeaderTable()
+        var formerTerms = FormerTerms()
         var pushes = PushTable()
         var orders = PendingOrders()
         /// Missing replicas that have been logged already.
@@ -296,6 +297,8 @@ public actor ClusterController {
             leaderState?.needsPlan = true
         case .topicDeleted(let topic):
             for info in topic.partitions {
+                let term = leaderState?.leaders.leader(of: info.group)?.term ?? 0
+                leaderState?.formerTerms.note(term, of: topic.name)
                 leaderState?.leaders.forget(info.group)
                 leaderState?.pushes.forget(info.group)
             }

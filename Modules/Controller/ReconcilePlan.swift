@@ -33,6 +33,7 @@ struct ReconcilePlan: Equatable {
     private var purging: Set<ReplicaReference> = []
     private let acceptedCopies: [DirectoryID: SessionID]
     private let awaited: Set<DirectoryID>
+    private let formerTerms: FormerTerms
 
     /// Compares the brokers' reports with the metadata.
     ///
@@ -40,14 +41,17 @@ struct ReconcilePlan: Equatable {
     ///   - acceptedCopies: data directories that are older copies which an operator has accepted,
     ///     with the sessions of the brokers that run on them.
     ///   - awaited: missing data directories whose replicas are not replaced yet.
+    ///   - formerTerms: how far the terms of deleted topics have come.
     init(
         _ metadata: ClusterMetadata,
         acceptedCopies: [DirectoryID: SessionID] = [:],
         awaited: Set<DirectoryID> = [],
+        formerTerms: FormerTerms = FormerTerms(),
         report: (BrokerID) -> HostedReport?
     ) {
         self.acceptedCopies = acceptedCopies
         self.awaited = awaited
+        self.formerTerms = formerTerms
         var reports: [BrokerID: HostedReport] = [:]
         for broker in metadata.onlineBrokers { reports[broker.id] = report(broker.id) }
         for topic in metadata.topics {
@@ -187,7 +191,8 @@ struct ReconcilePlan: Equatable {
                 nodeMembers: StartPartitionRaftGroupRequest.nodeMembers(members),
                 join: replica.joins,
                 directoryID: replica.directoryID,
-                origin: origin.map { .init(offset: $0.offset, term: $0.term) }
+                origin: origin.map { .init(offset: $0.offset, term: $0.term) },
+                formerTerm: replica.joins ? nil : formerTerms[topic.name]
             )
         )
     }

@@ -20,6 +20,8 @@ extension Replica {
     private static let olderCopyTicksMax: UInt64 = 3_000
 
     /// Notes that this replica may have forgotten terms up to this one: none is used again.
+    ///
+    /// A new replica is told so of the terms of a deleted topic that had the same name.
     public func skipTerms(through last: Term) {
         if term < last { node.forgottenTerm = last }
     }

@@ -83,6 +83,7 @@ extension Shard {
                 // The metadata may have changed while the disk was at work.
                 self.configure(partition)
                 self.host(partition)
+                if let term = request.formerTerm { partition.replica?.skipTerms(through: term) }
                 if !request.join, identity.members.count == 1, self.options.lastTerm > 0 {
                     // The partition may have existed before somebody accepted an older copy: then
                     // clients may know later terms.

@@ -24,6 +24,10 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
     public var directoryID: DirectoryID
     /// Where the log of a founder begins, if the partition has lost all earlier copies.
     public var origin: Origin?
+    /// The last term of a deleted topic of the same name; the first leader takes a later one.
+    ///
+    /// It changes no log, so the members need not all be told the same.
+    public var formerTerm: Term?
 
     /// The beginning of a log that follows a lost one.
     public struct Origin: Codable, Equatable, Sendable {
@@ -56,7 +60,8 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
         nodeMembers: [String: String],
         join: Bool,
         directoryID: DirectoryID,
-        origin: Origin? = nil
+        origin: Origin? = nil,
+        formerTerm: Term? = nil
     ) {
         self.raftGroupID = raftGroupID
         self.topicID = topicID
@@ -66,6 +71,7 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
         self.join = join
         self.directoryID = directoryID
         self.origin = origin
+        self.formerTerm = formerTerm
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -77,6 +83,7 @@ public struct StartPartitionRaftGroupRequest: InterBrokerRequest {
         case join
         case directoryID = "directory_id"
         case origin
+        case formerTerm = "former_term"
     }
 }
 
@@ -202,6 +209,7 @@ extension StartPartitionRaftGroupRequest {
             return .invalidField("node_members", "not an address")
         }
         if let origin, join || !origin.isPossible { return .invalidField("origin") }
+        if formerTerm?.followsRecovery == true { return .invalidField("former_term") }
         return nil
     }
 

@@ -101,6 +101,22 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the first leader takes a term after that of a former topic`() async throws {
+        let broker = try await TestBroker.start()
+        var request = try await order(broker)
+        request.formerTerm = 200_000_000
+        #expect(error(await start(broker, request)) == "invalid field: former_term")
+        request.formerTerm = 7
+        #expect(error(await start(broker, request)) == nil)
+        try await eventually("it leads in term 8") {
+            try await broker.reference.run { broker in
+                guard let own = broker.manager.replica(1001)?.leadership else { return false }
+                return own.isLeader && own.term == 8
+            }
+        }
+        try await broker.stop()
+    }
+
     @Test func `a group that is given to a second topic shows older controllers`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("orders")
