@@ -35,3 +35,12 @@ public struct Address: Hashable, Comparable, Sendable, CustomStringConvertible {
         (lhs.host, lhs.port) < (rhs.host, rhs.port)
     }
 }
+
+extension Address {
+    /// Whether only this machine can connect: 127.0.0.0/8, ::1 or the name localhost.
+    public var isLoopback: Bool {
+        if host == "::1" || host == "localhost" { return true }
+        let parts = host.split(separator: ".", omittingEmptySubsequences: false)
+        return parts.count == 4 && parts[0] == "127" && parts.allSatisfy { UInt8($0) != nil }
+    }
+}

@@ -242,13 +242,6 @@ extension SettingsReader {
 }
 
 extension Address {
-    /// Whether only this machine can connect: 127.0.0.0/8, ::1 or the name localhost.
-    public var isLoopback: Bool {
-        if host == "::1" || host == "localhost" { return true }
-        let parts = host.split(separator: ".", omittingEmptySubsequences: false)
-        return parts.count == 4 && parts[0] == "127" && parts.allSatisfy { UInt8($0) != nil }
-    }
-
     /// Whether it means every interface.
     public var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
 }

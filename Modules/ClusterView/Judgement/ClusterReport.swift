@@ -208,7 +208,7 @@ public struct ClusterReport: Sendable {
     func troubles(of broker: BrokerDescription) -> [(what: String, advice: String)] {
         guard let condition = broker.condition else { return [] }
         let told =
-            sharedAddress(of: broker)
+            sharedAddress(of: broker) + loopbackAddress(of: broker)
             + condition.troubles.map { (what: $0.what, advice: $0.advice) }
         guard condition.lacksControllers, case .success(let quorum) = controllers else {
             return told
@@ -235,6 +235,19 @@ public struct ClusterReport: Sendable {
             advice: "Clients reach only one of them, and miss the leaders on the others: recover "
                 + "nothing. Correct the advertised address in the settings of the broker that is "
                 + "not there, and restart it."
+        )
+        return [trouble]
+    }
+
+    /// On the machine of another broker, that one may answer in its place, so it looks well.
+    private func loopbackAddress(of broker: BrokerDescription) -> [(what: String, advice: String)] {
+        guard broker.address.isLoopback, cluster.brokers.contains(where: { !$0.address.isLoopback })
+        else { return [] }
+        let trouble = (
+            what: "it advertises \(broker.address), which other machines cannot reach",
+            advice: "Other brokers advertise addresses in the network. Clients there miss the "
+                + "leaders on this one: recover nothing. Correct the advertised address in its "
+                + "settings, and restart it."
         )
         return [trouble]
     }
