@@ -252,6 +252,21 @@ extension ClusterClient {
         return found
     }
 
+    /// Asks for what topics take from the settings of their cluster: `name=value`, in order.
+    public func inheritedConfigs(
+        ofTopics names: [String]
+    ) async throws(KafkaClientError) -> [String] {
+        guard !names.isEmpty else { return [] }
+        var found: Set<String> = []
+        for result in try await describeConfigs(ofTopics: names, keys: nil) {
+            // Kafka's sources 2 to 4: one broker, all brokers, and a broker's file.
+            for config in result.configs where (2...4).contains(config.configSource) {
+                if let value = config.value { found.insert("\(config.name)=\(value)") }
+            }
+        }
+        return found.sorted()
+    }
+
     private func describeConfigs(
         ofTopics names: [String],
         keys: [String]?

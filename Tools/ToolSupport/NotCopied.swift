@@ -3,12 +3,27 @@ import Model
 import Wording
 
 extension ClusterClient {
-    /// What topics have that a copy of them lacks, in sentences: messages that wait, and how far
-    /// share groups are.
+    /// What topics have that a copy of them lacks, in sentences: messages that wait, how far
+    /// share groups are, and the settings of their cluster.
     ///
     /// What cannot be asked is said, too: it is no reason to end a copy.
     public func notCopied(of partitions: [PartitionName]) async -> [String] {
-        await heldMessages(in: partitions) + shareGroups(reading: Set(partitions.map(\.topic)))
+        let topics = Set(partitions.map(\.topic))
+        return await heldMessages(in: partitions) + shareGroups(reading: topics)
+            + clusterSettings(of: topics)
+    }
+
+    private func clusterSettings(of topics: Set<String>) async -> [String] {
+        do throws(KafkaClientError) {
+            let settings = try await inheritedConfigs(ofTopics: topics.sorted())
+            guard !settings.isEmpty else { return [] }
+            return [
+                "not copied: what topics take from the settings of their cluster, "
+                    + "\(settings.joined(separator: " ")) (see martlet cluster config)"
+            ]
+        } catch {
+            return ["settings of the cluster are not copied, and there may be some: \(error)"]
+        }
     }
 
     private func heldMessages(in partitions: [PartitionName]) async -> [String] {
