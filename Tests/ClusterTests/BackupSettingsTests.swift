@@ -27,6 +27,8 @@ extension ClusterTests {
                 }
                 let after = try await cluster.attempt("backup", "empty --to second")
                 #expect(after.errors.contains("cluster, retention.ms=1 "), "\(after.report)")
+                let copy = try await cluster.attempt("restore", "first --as copy")
+                #expect(copy.errors.contains("1 record older than"), "\(copy.report)")
             }
         }
     }

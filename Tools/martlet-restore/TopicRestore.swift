@@ -51,7 +51,7 @@ final class TopicRestore: Sendable {
         let lifted = try liftedSettings()
         let late = try await create(replicationFactor, lifted)
         do {
-            try await writeRecords()
+            try await writeRecords(expired: 0..<oldestKept())
         } catch {
             Terminal.say(
                 "martlet restore: topic '\(name)' is not whole: delete it, and begin again"
@@ -74,9 +74,15 @@ final class TopicRestore: Sendable {
     }
 
     /// The time before which the topic's settings let records go; 0 if they keep all.
-    private var oldestKept: Int64 {
-        guard topic.settings["cleanup.policy"]?.contains("delete") != false,
-            let age = topic.settings["retention.ms"].flatMap({ Int64($0) }), age >= 0
+    private func oldestKept() async -> Int64 {
+        // What the backup does not say, the cluster decides. A warning is no reason to fail.
+        var settings = topic.settings
+        for config in (try? await client.configs(ofTopic: name)) ?? []
+        where settings[config.name] == nil {
+            settings[config.name] = config.value
+        }
+        guard settings["cleanup.policy"]?.contains("delete") != false,
+            let age = settings["retention.ms"].flatMap({ Int64($0) }), age >= 0
         else { return 0 }
         return max(0, Terminal.wallClockMilliseconds - age)
     }
@@ -161,7 +167,7 @@ final class TopicRestore: Sendable {
 
     // MARK: Records
 
-    private func writeRecords() async throws {
+    private func writeRecords(expired: Range<Int64>) async throws {
         var options = ProducerOptions()
         options.deliveryTimeout = max(client.options.deadline, .seconds(60))
         let producer = await Producer(client, options: options) { [self] in take($1, of: $0) }
@@ -169,7 +175,7 @@ final class TopicRestore: Sendable {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for (place, partition) in topic.partitions.enumerated() {
                     if place >= Self.partitionsAtOnce { _ = try await group.next() }
-                    group.addTask { [self] in try await write(partition, producer) }
+                    group.addTask { [self] in try await write(partition, producer, expired) }
                 }
                 try await group.waitForAll()
             }
@@ -186,7 +192,8 @@ final class TopicRestore: Sendable {
 
     private func write(
         _ partition: BackupManifest.Partition,
-        _ producer: Producer
+        _ producer: Producer,
+        _ expired: Range<Int64>
     ) async throws {
         let place = PartitionName(name, partition.id)
         let wanted = commits.filter { $0.partition == partition.id }.flatMap { commit in
@@ -196,7 +203,6 @@ final class TopicRestore: Sendable {
         }
         let progress = CopyProgress(source: partition.first, target: 0, wanted: wanted)
         state.withLock { $0.progress[place] = progress }
-        let expired = 0..<oldestKept
         for file in partition.files {
             var reader = try BackupReader(folder, topic: topic.name, partition: partition.id, file)
             while let bytes = try reader.nextBatch() {
