@@ -10,6 +10,16 @@ extension ClusterTests {
             return shape
         }
 
+        @Test func `a topic of a user may begin with two underscores`() async throws {
+            try await TestCluster.run("backup-underscores", Self.oneBroker) { cluster in
+                try await cluster.succeed("topic", "create __beats --partitions 1")
+                try await cluster.succeed("produce", "__beats", input: "x\n")
+                try await cluster.succeed("backup", "'*' --to files")
+                try await cluster.succeed("restore", "files --as copy")
+                #expect(try await cluster.succeed("consume", "copy -e") == "x\n")
+            }
+        }
+
         @Test func `the settings of the cluster are not passed over in silence`() async throws {
             try await TestCluster.run("backup-settings", Self.oneBroker) { cluster in
                 try await cluster.succeed("topic", "create full empty --partitions 1")

@@ -4,17 +4,21 @@ import Glibc
 public struct TopicChoice: Sendable {
     private let topics: [String]
     private let except: [String]
+    private let takesReserved: Bool
 
     /// Chooses by names or patterns such as `orders-*`; all topics if none is given.
-    public init(_ topics: [String], except: [String] = []) {
+    ///
+    /// - Parameter takesReserved: also topics whose names begin with two underscores.
+    public init(_ topics: [String], except: [String] = [], takesReserved: Bool = false) {
+        self.takesReserved = takesReserved
         self.topics = topics
         self.except = except
     }
 
-    /// Whether a topic is chosen; those that belong to a cluster itself never are.
+    /// Whether a topic is chosen.
     public func contains(_ name: String) -> Bool {
         let isNamed = topics.isEmpty || topics.contains { fnmatch($0, name, 0) == 0 }
-        return isNamed && !name.hasPrefix("__") && !isExcepted(name)
+        return isNamed && (takesReserved || !name.hasPrefix("__")) && !isExcepted(name)
     }
 
     /// The topics that are named in full and were not found; a pattern need not fit any.

@@ -52,10 +52,17 @@ final class BackupRun: Sendable {
     /// Notes which records are wanted: all that are there now.
     func prepare(_ names: [String]) async throws {
         let cluster = try await client.describe(topics: nil)
-        let choice = TopicChoice(names)
+        let choice = TopicChoice(names, takesReserved: true)
         let topics = cluster.topics.filter { choice.contains($0.name) && !$0.isInternal }
         if let name = choice.missing(among: topics.map(\.name)).first {
-            throw KafkaClientError.unknownTopic(name)
+            guard cluster.topics.contains(where: { $0.name == name }) else {
+                throw KafkaClientError.unknownTopic(name)
+            }
+            throw ToolFailure(
+                .refused,
+                "'\(name)' is the cluster's own topic, and is never copied",
+                advice: "The offsets of groups are saved with the topics that they read."
+            )
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
         let all = topics.flatMap { topic in

@@ -131,7 +131,7 @@ struct Restore: ToolCommand {
 
     /// The part of the backup that is wanted.
     private func chosen(_ folder: BackupFolder) throws(BackupError) -> BackupManifest {
-        let choice = TopicChoice(topics)
+        let choice = TopicChoice(topics, takesReserved: true)
         var manifest = try folder.manifest()
         manifest.topics.removeAll { !choice.contains($0.name) }
         for place in manifest.topics.indices where !retention {
