@@ -101,6 +101,8 @@ extension ClusterTests {
                 )
                 let denied = try await Self.run(cluster, "acl", "deny", "*", "--read", "events-2")
                 #expect(denied.output == "everybody may not read events-2\n", "\(denied.report)")
+                let many = try await Self.run(cluster, "acl", "deny", "a*", "--read", "orders")
+                #expect(many.exit == .status(64), "\(many.report)")
                 let questions = [
                     ("write orders", "yes: app may write orders"),
                     ("describe orders", "yes: app may write orders"),

@@ -156,6 +156,11 @@ extension ClusterTests {
                 let fixed = try await run("cluster", "config", "--config", "log.dirs=/x")
                 #expect(!fixed.isSuccess && fixed.errors.contains("log.dirs"), "\(fixed.report)")
                 try await change("quota", "--client-id", "*", "--limit", "producer_byte_rate=1MiB")
+                for user in ["User:app", "team-*"] {
+                    let limit = "--limit=producer_byte_rate=1"
+                    let idle = try await run("cluster", "quota", "--user", user, limit)
+                    #expect(idle.exit == .status(64), "\(idle.report)")
+                }
                 let quotas = try await run("cluster", "quota")
                 #expect(quotas.output.contains("producer_byte_rate=1048576"), "\(quotas.report)")
             }

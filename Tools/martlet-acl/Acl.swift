@@ -19,9 +19,9 @@ struct Acl: ToolCommand {
 
 /// What the help of the commands that change rules has in common.
 private let notation = """
-    A user is a name, or '*' for everybody. A name that ends with '*' stands for all that begin \
-    so, and '*' for all. --operation and --on say everything else: --operation alter-configs --on \
-    orders cluster group:billing.
+    A user is one name, or '*' for everybody. The name of a topic, group or transactional id that \
+    ends with '*' stands for all that begin so, and '*' for all. --operation and --on say \
+    everything else: --operation alter-configs --on orders cluster group:billing.
     """
 
 struct Allow: ToolCommand {
@@ -44,7 +44,10 @@ struct Allow: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    func validate() throws { try rights.checkGiven() }
+    func validate() throws {
+        try user.checkIsNoPattern()
+        try rights.checkGiven()
+    }
 
     func perform() async throws { try await rights.add(.allow, user, cluster) }
 }
@@ -68,7 +71,10 @@ struct Deny: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    func validate() throws { try rights.checkGiven() }
+    func validate() throws {
+        try user.checkIsNoPattern()
+        try rights.checkGiven()
+    }
 
     func perform() async throws { try await rights.add(.deny, user, cluster) }
 }

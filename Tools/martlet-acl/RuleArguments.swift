@@ -16,6 +16,12 @@ struct PrincipalArgument: ExpressibleByArgument {
     }
 
     init(text: String) { name = Principal(text: text)?.name ?? text }
+
+    /// Refuses what looks like many users: a rule for it would hold for none of them.
+    func checkIsNoPattern() throws {
+        guard name != "*", name.hasSuffix("*") else { return }
+        throw ValidationError("'\(name)': a rule is for one user, or for everybody with '*'")
+    }
 }
 
 /// An operation by its name, in any of the ways in which Kafka's tools write it.

@@ -64,6 +64,15 @@ struct Quota: ToolCommand {
                     : "nothing to change: --limit or --reset says what"
             )
         }
+        // Such a quota would be stored and limit nobody. One that is there can still be reset.
+        if !limit.isEmpty {
+            if let user, user.hasPrefix("User:") {
+                throw ValidationError("'\(user)': leave out 'User:', it is part of no name")
+            }
+            for case let name? in [user, clientID] where name != "*" && name.hasSuffix("*") {
+                throw ValidationError("'\(name)': a quota is for one name, or for each with '*'")
+            }
+        }
         for entry in limit where Double(entry.value) == nil {
             guard QuotaKind(rawValue: entry.name) != nil else {
                 let names = QuotaKind.allCases.map(\.rawValue).joined(separator: ", ")
