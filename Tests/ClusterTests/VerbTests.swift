@@ -161,6 +161,8 @@ extension ClusterTests {
                     let idle = try await run("cluster", "quota", "--user", user, limit)
                     #expect(idle.exit == .status(64), "\(idle.report)")
                 }
+                let stop = try await run("cluster", "can-stop", "1", "--controller")
+                #expect(stop.output.hasPrefix("yes: with fewer than three"), "\(stop.report)")
                 let quotas = try await run("cluster", "quota")
                 #expect(quotas.output.contains("producer_byte_rate=1048576"), "\(quotas.report)")
             }

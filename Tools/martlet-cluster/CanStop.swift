@@ -142,10 +142,10 @@ struct CanStop: ToolCommand {
             throw ExitCode(ToolStatus.refused.rawValue)
         }
         guard known.isActive else { return print("yes: controller \(id) is away already") }
-        print("yes: the controllers keep their quorum without controller \(id)")
-        let voters = quorum.controllers.filter(\.isVoter)
-        if known.isVoter, voters.count <= 2 {
-            print("but nothing can be changed in the cluster while it is away")
+        guard known.isVoter, quorum.controllers.filter(\.isVoter).count <= 2 else {
+            return print("yes: the controllers keep their quorum without controller \(id)")
         }
+        print("yes: with fewer than three controllers, there is no better time to stop one")
+        print("but nothing can be changed in the cluster while it is away")
     }
 }
