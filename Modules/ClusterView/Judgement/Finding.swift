@@ -132,7 +132,8 @@ public struct Finding: Encodable, Equatable, Sendable {
         case .failure(let error):
             return [
                 Finding(
-                    what: "No controller leads, so that nothing can be changed: \(error)",
+                    what: "No controller leads, so that nothing can be changed, and new producers "
+                        + "may be refused: \(error)",
                     advice: "Start a majority of the controllers, with room on their disks; "
                         + "journalctl -u controllerd says more. If they run, look at the network "
                         + "to them, and ask through another broker. "
