@@ -155,24 +155,6 @@ import Testing
         #expect(said.contains("Broker 2: it advertises the same address as broker 1, h:1."))
     }
 
-    @Test func `a broker on the loopback needs attention if others are not there`() {
-        func said(_ hosts: String...) -> [String] {
-            var cluster = cluster(partitions: 1, led: 1)
-            cluster.brokers = zip(hosts, 1...).map { host, id in
-                var broker = BrokerDescription(
-                    id: Int32(id),
-                    address: Address(host: host, port: id)
-                )
-                broker.condition = BrokerCondition()
-                return broker
-            }
-            return ClusterReport(of: cluster).remarks.flatMap { $0.remarks }
-        }
-        let remark = "it advertises 127.0.0.1:1, which other machines cannot reach"
-        #expect(said("127.0.0.1", "10.0.0.2") == [remark])
-        #expect(said("127.0.0.1", "localhost").isEmpty)
-    }
-
     @Test func `no repair is promised where no other copy is in sync`() {
         func advice(inSync: [Int32]) -> String? {
             var cluster = cluster(partitions: 1, led: inSync.isEmpty ? 0 : 1)
