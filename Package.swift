@@ -2,6 +2,8 @@
 // The architecture in one file: what exists, and what may import what. Arrows only go down.
 import PackageDescription
 
+typealias Imports = [Target.Dependency]
+
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .treatAllWarnings(as: .error),
@@ -22,11 +24,7 @@ let coldModules: Set = [
 ]
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
-func module(
-    _ name: String,
-    _ dependencies: [Target.Dependency] = [],
-    exclude: [String] = []
-) -> Target {
+func module(_ name: String, _ dependencies: Imports = [], exclude: [String] = []) -> Target {
     .target(
         name: name,
         dependencies: dependencies,
@@ -47,7 +45,7 @@ func clibrary(_ name: String, pkgConfig: String, apt: String) -> Target {
 }
 
 /// A small executable: its folder is `Tools/NAME`.
-func tool(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
+func tool(_ name: String, _ dependencies: Imports = []) -> Target {
     .executableTarget(
         name: name,
         dependencies: dependencies,
@@ -58,7 +56,7 @@ func tool(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
 
 /// A verb of `martlet`: its folder is `Tools/martlet-NAME`, and its code is a library for two
 /// executables, `martlet-NAME` and `verbs`.
-func verb(_ name: String, _ dependencies: [Target.Dependency]) -> [Target] {
+func verb(_ name: String, _ dependencies: Imports) -> [Target] {
     let words = name.split(separator: "-").map { $0.prefix(1).uppercased() + $0.dropFirst() }
     let library = words.joined() + "Verb"
     return [
@@ -78,29 +76,26 @@ func verb(_ name: String, _ dependencies: [Target.Dependency]) -> [Target] {
     ]
 }
 
-/// The tests of one module: `Tests/NAMETests`, run with `swift test --filter NAMETests`.
-///
-/// They may import what the module imports; `dependencies` is what they need beside that.
-func tests(
-    _ name: String,
-    _ dependencies: [Target.Dependency] = [],
-    exclude: [String] = []
-) -> Target {
+/// Tests that are not of one module: their folder is `Tests/NAMETests`.
+func suite(_ name: String, _ dependencies: Imports = [], exclude: [String] = []) -> Target {
     .testTarget(
         name: "\(name)Tests",
-        dependencies: [.init(stringLiteral: name)] + dependencies,
+        dependencies: dependencies,
         path: "Tests/\(name)Tests",
         exclude: exclude,
         swiftSettings: unoptimised
     )
 }
 
+/// The tests of one module: `Tests/NAMETests`, run with `swift test --filter NAMETests`.
+///
+/// They may import what the module imports; `dependencies` is what they need beside that.
+func tests(_ name: String, _ dependencies: Imports = [], exclude: [String] = []) -> Target {
+    suite(name, [.init(stringLiteral: name)] + dependencies, exclude: exclude)
+}
+
 /// What several tests share: its folder is `Tests/NAME`.
-func shared(
-    _ name: String,
-    _ dependencies: [Target.Dependency] = [],
-    exclude: [String] = []
-) -> Target {
+func shared(_ name: String, _ dependencies: Imports = [], exclude: [String] = []) -> Target {
     .target(
         name: name,
         dependencies: dependencies,
@@ -336,14 +331,11 @@ let tools: [Target] = [
 let captures = shared("Captures", ["Model", "InterBrokerProtocol"])
 
 /// What tests need that count calls for heap memory.
-let counting: [Target.Dependency] = ["AllocationCounter", "TestBuild"]
+let counting: Imports = ["AllocationCounter", "TestBuild"]
 
 let testTargets: [Target] = [
     tests("ToolSupport"),
-    tests("Model"),
     tests("Raft", counting + ["RaftModel", "raft-benchmark"], exclude: ["PORTED.md", "scripts"]),
-    tests("RecordBatch"),
-    tests("Metadata"),
     tests(
         "KafkaProtocol",
         ["ClusterHarness"],
@@ -351,37 +343,20 @@ let testTargets: [Target] = [
     ),
     tests("InterBrokerProtocol", ["Captures"]),
     tests("Systemd", exclude: ["lab"]),
-    tests("JournalHistory"),
-    tests("Wording"),
     tests("ActivityLog", [logging]),
-    tests("ClusterView"),
     tests("TopVerb"),
-    tests("Disk"),
-    tests("CheckBack"),
-    tests("Backup"),
     tests("Compression", exclude: ["make_streams.py"]),
-    tests("Patterns"),
-    tests("Telemetry"),
-    tests("Settings"),
-    tests("Cryptography"),
-    tests("Certificates"),
     tests("TLS", ["Certificates", nioEmbedded]),
-    tests("Security"),
     tests("RaftLog", counting, exclude: ["golden"]),
-    tests("Compaction"),
     tests("InterBroker", ["Certificates", "LogCapture"]),
     tests("KafkaClient", ["Certificates"]),
     tests("Activator", ["LogCapture"]),
-    tests("Daemon"),
     tests("RaftHost", counting + ["RecordBatch", "LogCapture", nioEmbedded]),
     tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS"]),
     tests("Controller", ["LogCapture"]),
     tests("BrokerServer", counting + ["LogCapture", "Captures", "Certificates", nioEmbedded]),
     tests("Console", ["Certificates"]),
     tests("DaemonAssembly", ["Certificates", "LogCapture"]),
-    tests("ConsolePage"),
-    tests("BrokerAssembly"),
-    tests("ControllerAssembly"),
     shared("TestBuild"),
     // All tests are one executable, and this makes them run one at a time.
     .target(name: "SerialRun", path: "Tests/SerialRun"),
@@ -402,11 +377,16 @@ let testTargets: [Target] = [
     ),
     tests("Simulation"),
     // Not of one module: the laws of the house.
-    .testTarget(name: "TidyTests", path: "Tests/TidyTests", swiftSettings: unoptimised),
+    suite("Tidy"),
 ]
 
+/// The tests of all other modules: they need nothing beside their module, and so no line.
+let plainTests: [Target] = modules.filter { module in
+    module.type == .regular && !testTargets.contains { $0.name == "\(module.name)Tests" }
+}.map { tests($0.name) }
+
 /// Every module that decodes what comes from a socket or a file, and what the attacks need beside.
-let decoders: [Target.Dependency] = [
+let decoders: Imports = [
     "Captures", "Model", "Raft", "RecordBatch", "Metadata", "KafkaProtocol", "InterBrokerProtocol",
     "Systemd", "Disk", "Compression", "Settings", "RaftLog", "KafkaClient", "JournalHistory",
     "RaftHost", "RaftTransport", "BrokerServer", "Controller", "Security", "ActivityLog", nioCore,
@@ -415,23 +395,15 @@ let decoders: [Target.Dependency] = [
 /// Tests that drive real daemons and clients; they need MARTLET_SLOW=1.
 let slowTests: [Target] = [
     shared("ClusterHarness", ["Certificates", "Systemd"], exclude: ["README.md"]),
-    .testTarget(
-        name: "ClusterTests",
-        dependencies: [
+    suite(
+        "Cluster",
+        [
             "Backup", "Certificates", "ClusterHarness", "ConsumeVerb", "Disk", "GroupVerb",
             "KafkaClient", "MirrorVerb", "Model", "RecordBatch", "ToolSupport",
         ],
-        path: "Tests/ClusterTests",
-        exclude: ["README.md", "scripts"],
-        swiftSettings: unoptimised
+        exclude: ["README.md", "scripts"]
     ),
-    .testTarget(
-        name: "ClientTests",
-        dependencies: ["ClusterHarness"],
-        path: "Tests/ClientTests",
-        exclude: ["README.md", "scripts", "java", "go"],
-        swiftSettings: unoptimised
-    ),
+    suite("Client", ["ClusterHarness"], exclude: ["README.md", "scripts", "java", "go"]),
     .testTarget(
         name: "AttackTests",
         dependencies: decoders + ["ClusterHarness"],
@@ -491,6 +463,6 @@ let package = Package(
     targets: wanted(
         modules
             + (Context.environment["MARTLET_FUZZ"] == nil
-                ? tools + verbs + testTargets + slowTests : fuzzer)
+                ? tools + verbs + testTargets + plainTests + slowTests : fuzzer)
     )
 )
