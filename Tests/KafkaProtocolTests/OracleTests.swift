@@ -20,14 +20,12 @@ struct OracleTests {
     /// All messages depend on it.
     private static let seed = Places.count("MARTLET_SEED", default: 1)
 
-    /// What kio lacks: messages that are Martlet's own, and the records of coordinators.
-    private static let absent: Set<String> = [
-        "ScrubTopicRequest", "ScrubTopicResponse", "BalanceClusterRequest",
-        "BalanceClusterResponse", "DescribeChangesRequest", "DescribeChangesResponse",
-        "DescribeActivityRequest", "DescribeActivityResponse", "DescribeEventsRequest",
-        "DescribeEventsResponse",
-        "ListDelayedMessagesRequest", "ListDelayedMessagesResponse",
-        "DecideDelayedMessagesRequest", "DecideDelayedMessagesResponse",
+    /// The messages of Martlet's own APIs, which kio lacks.
+    private static let own: [String] = ((try? GoldenFile())?.messages ?? [])
+        .filter { ($0.key ?? 0) >= KafkaVersions.firstExtension }.map(\.name)
+
+    /// The records of coordinators, which kio lacks, too.
+    private static let records: Set<String> = [
         "OffsetCommitKey", "OffsetCommitValue", "GroupMetadataKey", "GroupMetadataValue",
         "TransactionLogKey", "TransactionLogValue",
         "ConsumerGroupMetadataValue",
@@ -42,7 +40,7 @@ struct OracleTests {
         "ShareGroupStatePartitionMetadataValue",
     ]
 
-    static let names = GoldenTests.types.keys.filter { !absent.contains($0) }.sorted()
+    static let names = Set(GoldenTests.types.keys).subtracting(own).subtracting(records).sorted()
 
     @Test(arguments: names)
     func `kio's messages are written back the same here, and ours by kio`(
