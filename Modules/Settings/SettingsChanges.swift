@@ -53,6 +53,18 @@ extension BrokerSettings {
             keys.compare("data_directories", \.dataDirectories)
         }
         keys.compare("rack", \.rack)
+        Self.compareListeners(&keys)
+        Self.compareServing(&keys)
+        keys.compare("stop_wait_ms", \.stopWait)
+        keys.compareLog(\.log)
+        keys.compare("catch_up_bytes_per_second", \.catchUpBytesPerSecond)
+        keys.compare("catch_up_queue_bytes", \.catchUpQueueBytes)
+        keys.compare("scrub_period_hours", \.scrubPeriod)
+        keys.compare("log_level", \.logLevel)
+        return keys.changed
+    }
+
+    private static func compareListeners(_ keys: inout KeyComparison<BrokerSettings>) {
         keys.compare("listeners.client", \.listeners.client)
         keys.compare("listeners.peer", \.listeners.peer)
         keys.compare("listeners.http", \.listeners.http)
@@ -71,6 +83,9 @@ extension BrokerSettings {
         keys.compare("console.networks", \.console.networks)
         keys.compare("console.hosts", \.console.hosts)
         keys.comparePeers(\.peers)
+    }
+
+    private static func compareServing(_ keys: inout KeyComparison<BrokerSettings>) {
         keys.compare("auto_create_topics", \.autoCreateTopics)
         keys.compare("auto_create_topics_per_second", \.autoCreateTopicsPerSecond)
         keys.compare("default_partitions", \.defaultPartitions)
@@ -102,13 +117,6 @@ extension BrokerSettings {
         keys.compare("oauth.jwks", \.oauth.keys)
         keys.compare("oauth.principal_claim", \.oauth.principalClaim)
         keys.compare("login_lifetime_minutes", \.loginLifetime)
-        keys.compare("stop_wait_ms", \.stopWait)
-        keys.compareLog(\.log)
-        keys.compare("catch_up_bytes_per_second", \.catchUpBytesPerSecond)
-        keys.compare("catch_up_queue_bytes", \.catchUpQueueBytes)
-        keys.compare("scrub_period_hours", \.scrubPeriod)
-        keys.compare("log_level", \.logLevel)
-        return keys.changed
     }
 }
 
