@@ -233,9 +233,10 @@ lacks_copies() {
         ${BASH_REMATCH[1]} == "${BASH_REMATCH[2]}" ]]
 }
 knows_itself_alone() {
-    wait_for 30 '[[ $(state "$away" brokerd) == *"no controller answers"* ]]'
+    wait_for 30 '[[ $(state "$away" brokerd) == *"no controller leads"* ]]'
+    # The controller on its own host still answers.
     has "the broker knows that it is alone" "$(state "$away" brokerd)" \
-        "without a leader; no controller answers"
+        "without a leader; no controller leads"
     wait_for 30 '[[ $(state "$away" controllerd) == "no leader"* ]]'
     eq "so does the controller" "$(state "$away" controllerd)" "no leader of the controllers yet"
     has "the broker's journal says it" "$(journal "$away" -u brokerd -o cat)" "No controller"
@@ -267,9 +268,14 @@ for chain in input output; do
     [[ $chain == input ]] || interface=oifname
     lossy "$away" "$chain" "$interface" host0 drop
     served_without
-    before=$(terms "$away")
-    more 400
-    eq "terms grow no more" "$(terms "$away")" "$before"
+    # A partition may still go back to its preferred leader, which takes one term.
+    for _ in 1 2 3; do
+        before=$(terms "$away")
+        more 400
+        after=$(terms "$away")
+        [[ $after != "$before" ]] || break
+    done
+    eq "terms grow no more" "$after" "$before"
     lossless "$away"
     healthy
     settle
