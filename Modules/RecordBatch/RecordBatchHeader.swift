@@ -13,8 +13,6 @@ public struct RecordBatchHeader: Equatable, Sendable {
     public static let size = 61
     /// The bytes before those that the length counts.
     public static let lengthPrefix = 12
-    /// The bytes that a leader stamps: base offset, length and leader epoch.
-    public static let stampedSize = 16
 
     /// The offset of the first record.
     public var baseOffset: Offset

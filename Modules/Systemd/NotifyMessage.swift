@@ -42,9 +42,6 @@ public struct NotifyMessage: Hashable, Sendable {
     /// The daemon is alive and makes progress.
     public static let watchdog = NotifyMessage("WATCHDOG=1")
 
-    /// Asks for the watchdog's action now: an invariant is broken.
-    public static let watchdogTrigger = NotifyMessage("WATCHDOG=trigger")
-
     /// A status with a newline would be read as a second message.
     private static func oneLine(_ text: String) -> String {
         let line = text.unicodeScalars.map { $0.value < 0x20 ? " " : String($0) }.joined()
