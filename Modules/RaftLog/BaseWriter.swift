@@ -162,7 +162,8 @@ final class BaseWriter {
             directory: directory,
             start: start,
             spans: segments.map(\.span),
-            written: written
+            written: written,
+            isBase: true
         )
         return LogBase(
             index,

@@ -33,6 +33,8 @@ struct GroupView: Sendable {
     var unwritten: [LoggedEntry] = []
     /// The newest snapshot.
     var snapshot: SnapshotMark?
+    /// Whether these are the segments of a ``LogBase``.
+    var isBase = false
 
     /// The segment that holds an entry.
     func span(holding index: LogIndex) -> Span? {

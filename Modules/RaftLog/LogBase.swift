@@ -202,7 +202,8 @@ private struct BaseParts {
             start: LogBase.origin(identity, 0),
             spans: [],
             // Not known yet, so no row is compared with it.
-            written: LogPoint(index: 0, term: 0, chain: 0, nextOffset: end)
+            written: LogPoint(index: 0, term: 0, chain: 0, nextOffset: end),
+            isBase: true
         )
         for (number, first) in firsts.enumerated() {
             let next = number + 1 < firsts.count ? firsts[number + 1] : nil
@@ -466,14 +467,6 @@ extension SegmentReader {
         }
         return found + [UInt8](repeating: 0, count: count - found.count)
     }
-}
-
-/// A batch as it lies on the disk.
-struct StoredBatch {
-    var row: EntryRow
-    var bytes: [UInt8]
-    /// Whether these are not the bytes that were written.
-    var isDamaged = false
 }
 
 extension DamagedEntry {

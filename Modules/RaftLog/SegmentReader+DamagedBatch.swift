@@ -90,12 +90,7 @@ extension SegmentReader {
         guard let batch = batch(at: position, in: span), batch.baseOffset == offset,
             batch.offsetCount > 0, gap.epochs.contains(batch.leaderEpoch)
         else { return nil }
-        let isRight = batch.body.withUnsafeReadableBytes { bytes in
-            let crc = bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)
-            return Checksum.crc(UnsafeRawBufferPointer(rebasing: bytes[5...]))
-                == UInt32(bigEndian: crc)
-        }
-        return isRight ? batch : nil
+        return batch.hasRightChecksum ? batch : nil
     }
 
     /// Where a damaged batch ends: as its header says if what follows agrees, or where the next
@@ -183,6 +178,17 @@ extension SegmentReader {
             case .endSegment? = LogCommand(bytes)
         else { return nil }
         return (Payload(bytes), size - UInt64(count))
+    }
+}
+
+extension BatchPayload {
+    /// Whether Kafka's checksum is right. It does not cover the offset, length and epoch.
+    var hasRightChecksum: Bool {
+        body.withUnsafeReadableBytes { bytes in
+            let crc = bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)
+            return Checksum.crc(UnsafeRawBufferPointer(rebasing: bytes[5...]))
+                == UInt32(bigEndian: crc)
+        }
     }
 }
 

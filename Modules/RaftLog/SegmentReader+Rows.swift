@@ -28,7 +28,8 @@ extension SegmentReader {
                 rows.append(row)
             } else if makesRows, let gap = try gap(around: entry, after: rows.last, in: span) {
                 // The rows behind the gap follow in the next round.
-                let all = made(gap, in: span) ?? madeAroundDamage(gap, in: span) ?? gap.lostRows
+                let whole = view.isBase ? madeInBase(gap, in: span) : made(gap, in: span)
+                let all = whole ?? madeAroundDamage(gap, in: span) ?? gap.lostRows
                 let wanted = all.dropFirst(Int(entry - gap.first))
                 rows.append(contentsOf: wanted.prefix(count - rows.count))
                 break

@@ -1,0 +1,83 @@
+import Disk
+import Model
+import Raft
+import RecordBatch
+import Testing
+
+@testable import RaftLog
+
+/// Damaged rows of a base from which whole batches are gone, so that its offsets have gaps.
+@Suite struct BaseRowsTests {
+    /// Removes every third batch, beginning with the first one.
+    private final class Thinning: LogCleaner {
+        func scan(_ row: EntryRow, _ batch: [UInt8]) -> Bool { true }
+        func clean(_ row: EntryRow, _ batch: [UInt8]) -> CleanedBatch {
+            row.baseOffset.rawValue % 6 == 0 ? .nothing : .whole
+        }
+    }
+
+    private static let rowCount = 10
+
+    /// A log whose base has ``rowCount`` batches, and the file of their rows.
+    private static func thinned(isAlone: Bool) throws -> (harness: Harness, rows: String) {
+        let harness = try CleaningTests.fill(isAlone: isAlone)
+        let log = try #require(harness.groups[1001])
+        let done = Box<Result<CleaningReport?, RaftLogError>>()
+        harness.directory.clean(1001, upTo: log.lastIndex, by: Thinning()) { done.set($0) }
+        harness.run()
+        _ = try #require(done.value).get()
+        log.adoptBeginning()
+        #expect(try harness.readRecords().count == 2 * rowCount + 1)
+        let files = try CleaningTests.baseFiles(harness)
+        return (harness, try #require(files.first { $0.hasSuffix("entries") }))
+    }
+
+    private static func damage(rows: Range<Int>, of path: String, in harness: Harness) {
+        for row in rows {
+            let place = SegmentHeader.bytes + row * EntryRow.diskBytes + 20
+            #expect(harness.files.flipBit(of: path, at: place * 8))
+        }
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func `no record is lost, and the next cleaning works`(isAlone: Bool, restarts: Bool) throws {
+        for first in 0..<Self.rowCount {
+            for count in [1, 3] where first + count <= Self.rowCount {
+                var (harness, path) = try Self.thinned(isAlone: isAlone)
+                let records = try harness.readRecords()
+                Self.damage(rows: first..<first + count, of: path, in: harness)
+                if restarts {
+                    try harness.close()
+                    harness = try Harness(harness.files)
+                }
+                let comment: Comment = "\(count) rows from \(first) on"
+                #expect(try harness.readRecords() == records, comment)
+                try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
+                let left = CleaningTests.cleaned(try harness.readRecords())
+                #expect(try harness.clean() != nil, comment)
+                #expect(try harness.readRecords() == left, comment)
+            }
+        }
+    }
+
+    @Test func `a damaged batch is not taken for whole because its row is damaged, too`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let records = try harness.readRecords()
+        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
+        let size = try #require(harness.files.contents(of: batches)).count
+        #expect(harness.files.flipBit(of: batches, at: (size - 3) * 8))
+        Self.damage(rows: Self.rowCount - 1..<Self.rowCount, of: path, in: harness)
+        try harness.close()
+        #expect(try CleaningTests.readAround(try Harness(harness.files), records, "both") == 2)
+    }
+
+    @Test func `a whole batch corrects a row that was guessed`() throws {
+        var builder = RecordBatchBuilder()
+        builder.append(key: [1], value: [2], timestamp: 70)
+        let bytes = builder.build()
+        let place = LogPoint(index: 0, term: 0, chain: 0, nextOffset: 0)
+        let guess = DamagedBatch(position: 0, end: UInt64(bytes.count), offsetCount: 5, epochs: [])
+        #expect(!guess.row(after: place).agrees(with: bytes))
+        #expect(StoredBatch(row: guess.row(after: place), bytes: bytes).row.agrees(with: bytes))
+    }
+}
