@@ -32,6 +32,8 @@ extension ClusterController {
     }
 
     private func reassign(_ move: PartitionMove) async throws(RequestFailure) {
+        await takeTurn(.changing(move.topicName))
+        defer { endTurn(.changing(move.topicName)) }
         guard let topic = TopicName(move.topicName).flatMap({ store.metadata.topic($0) }),
             let info = topic.partition(move.partitionID)
         else {

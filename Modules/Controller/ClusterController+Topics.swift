@@ -12,7 +12,7 @@ extension ClusterController {
         let wait = min(.milliseconds(Int(max(0, request.timeoutMs))), configuration.topicWaitMax)
         let deadline = clock.now + wait
         try await waitForHostedGroups()
-        await beginPlacing()
+        await takeTurn(.placing)
         var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [CreatedTopic] = []
         var seen: Set<String> = []
@@ -38,7 +38,7 @@ extension ClusterController {
             }
         }
         topicRequestCount -= 1
-        endPlacing()
+        endTurn(.placing)
         guard !request.validateOnly else { return ControllerCreateTopicsResponse(topics: results) }
         await waitForLeaders(&results, until: deadline)
         return ControllerCreateTopicsResponse(topics: results)
@@ -249,7 +249,7 @@ extension ClusterController {
         _ request: ControllerCreatePartitionsRequest
     ) async throws(Refusal) -> ControllerCreatePartitionsResponse {
         try await waitForHostedGroups()
-        await beginPlacing()
+        await takeTurn(.placing)
         var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [NamedResult] = []
         for topic in request.topics {
@@ -266,7 +266,7 @@ extension ClusterController {
                 )
             }
         }
-        endPlacing()
+        endTurn(.placing)
         await waitForBrokers(until: clock.now + configuration.announceWaitMax)
         return ControllerCreatePartitionsResponse(topics: results)
     }
@@ -386,6 +386,12 @@ extension ClusterController {
     }
 
     private func alter(_ change: ConfigChange, validateOnly: Bool) async throws(RequestFailure) {
+        await takeTurn(.changing(change.name))
+        defer { endTurn(.changing(change.name)) }
+        // The metadata of a former leader may lack changes: they cannot show that nothing is to do.
+        guard leaderState != nil else {
+            throw RequestFailure(.notController, ProposalFailure.notLeader.description)
+        }
         if change.resourceType == 4 {
             return try await alterBrokers(change, validateOnly: validateOnly)
         }
@@ -428,23 +434,19 @@ extension ClusterController {
         }
     }
 
-    /// Changes the settings of a topic, based on changes that are still being committed.
+    /// Changes the settings of a topic.
+    ///
+    /// The command holds all of them. So the caller must have looked the topic up in its turn.
     func configure(
         _ topic: TopicInfo,
         validateOnly: Bool = false,
         _ change: (inout TopicConfigs) -> Void
     ) async throws(RequestFailure) {
-        let id = topic.topicID
-        let (before, count) = leaderState?.configsUnderWay[id] ?? (topic.configs, 0)
-        var configs = before
+        var configs = topic.configs
         change(&configs)
-        guard !validateOnly, configs != before else { return }
-        leaderState?.configsUnderWay[id] = (configs, count + 1)
-        defer {
-            if let (newest, count) = leaderState?.configsUnderWay[id] {
-                leaderState?.configsUnderWay[id] = count > 1 ? (newest, count - 1) : nil
-            }
-        }
-        try await commitForTopic(.setTopicConfigs(TopicConfigChange(topicID: id, configs: configs)))
+        guard !validateOnly, configs != topic.configs else { return }
+        try await commitForTopic(
+            .setTopicConfigs(TopicConfigChange(topicID: topic.topicID, configs: configs))
+        )
     }
 }

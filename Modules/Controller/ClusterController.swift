@@ -64,8 +64,6 @@ public actor ClusterController {
         var changing: Set<BrokerID> = []
         /// Groups whose new members are being committed.
         var settling: Set<RaftGroupID> = []
-        /// Topic settings that are being committed, and by how many commands.
-        var configsUnderWay: [TopicID: (configs: TopicConfigs, count: Int)] = [:]
         /// Brokers that have announced their stop: their silence is not logged as a failure.
         var leaving: Set<BrokerID> = []
         /// Brokers that have called this leader.
@@ -131,9 +129,8 @@ public actor ClusterController {
     private(set) var tasks: [UInt64: Task<Void, Never>] = [:]
     private var nextTask: UInt64 = 0
     private(set) var waiters: [Waiter] = []
-    /// Requests that wait until another request has placed its topics.
-    private var isPlacing = false
-    private var placementQueue: [CheckedContinuation<Void, Never>] = []
+    /// The turns that are taken, and who waits for each.
+    var turns: [Turn: [CheckedContinuation<Void, Never>]] = [:]
     /// How many requests are creating or deleting topics, one after another.
     var topicRequestCount = 0
     /// The plan that was asked for last; the next one waits for it.
@@ -473,24 +470,6 @@ extension ClusterController {
         push()
         _ = await wait(until: deadline) { metadata, leaderState in
             metadata.onlineBrokers.allSatisfy { leaderState.pushes.hasReached(version, $0.id) }
-        }
-    }
-
-    /// Lets one request at a time choose brokers, so that it sees the load that earlier requests
-    /// added.
-    func beginPlacing() async {
-        if !isPlacing {
-            isPlacing = true
-            return
-        }
-        await withCheckedContinuation { placementQueue.append($0) }
-    }
-
-    func endPlacing() {
-        if placementQueue.isEmpty {
-            isPlacing = false
-        } else {
-            placementQueue.removeFirst().resume()
         }
     }
 }

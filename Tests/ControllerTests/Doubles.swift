@@ -40,6 +40,9 @@ final class InstantLog: MetadataProposer {
         var own = NodeID(owner: 1, incarnation: 1)
         var changes: [[ConfChangeSingle]] = []
         var transfers: [NodeID] = []
+        /// Which command is to be held back, and its proposer once it is.
+        var isToHold: (@Sendable (MetadataCommand) -> Bool)?
+        var held: CheckedContinuation<Void, Never>?
     }
 
     init(store: MetadataStore = MetadataStore()) {
@@ -52,7 +55,25 @@ final class InstantLog: MetadataProposer {
         state.withLock { $0.listener = listener }
     }
 
+    /// Holds the next such command back until `release`; later ones reach the log before it.
+    func hold(_ isMeant: @escaping @Sendable (MetadataCommand) -> Bool) {
+        state.withLock { $0.isToHold = isMeant }
+    }
+
+    var isHolding: Bool { state.withLock { $0.held != nil } }
+    func release() { state.withLock { $0.held.take() }?.resume() }
+
     func propose(_ command: MetadataCommand) async throws(ProposalFailure) -> [Effect] {
+        let isHeld = state.withLock { state in
+            guard state.isToHold?(command) == true else { return false }
+            state.isToHold = nil
+            return true
+        }
+        if isHeld {
+            await withCheckedContinuation { (proposer: CheckedContinuation<Void, Never>) in
+                state.withLock { $0.held = proposer }
+            }
+        }
         let (effects, change, listener) = try append(command)
         await listener?(.applied(effects, change: change))
         return effects

@@ -1,0 +1,84 @@
+import InterBroker
+import InterBrokerProtocol
+import Metadata
+import Model
+import Testing
+
+@testable import Controller
+
+/// Requests that come while an earlier change is being committed.
+@Suite struct TurnTests {
+    private func started() async throws -> World {
+        let world = await World()
+        try await world.registerAll()
+        #expect(try await world.createTopic("orders", partitions: 1).errorCode == 0)
+        return world
+    }
+
+    /// Begins two changes of the topic; the command of the first is held back.
+    private func overlap(
+        _ world: World,
+        _ first: [String: String],
+        _ second: [String: String]
+    ) async throws -> [Task<Int16?, any Error>] {
+        let controller = world.controller
+        func alter(_ set: [String: String]) -> Task<Int16?, any Error> {
+            let change = ConfigChange(resourceType: 2, name: "orders", set: set)
+            let request = ControllerAlterConfigsRequest(resources: [change])
+            return Task { try await controller.alterConfigs(request).resources.first?.errorCode }
+        }
+        world.log.hold { if case .setTopicConfigs = $0 { true } else { false } }
+        let earlier = alter(first)
+        try await until("the first is proposed") { world.log.isHolding }
+        let later = alter(second)
+        try await until("the second waits") { await controller.isAwaited("orders") }
+        return [earlier, later]
+    }
+
+    /// Lets the held command go on, and returns the error codes of the requests.
+    private func finish(
+        _ world: World,
+        _ requests: [Task<Int16?, any Error>]
+    ) async throws -> [Int16?] {
+        world.log.release()
+        return try await world.whileTicking {
+            var codes: [Int16?] = []
+            for request in requests { codes.append(try await request.value) }
+            return codes
+        }
+    }
+
+    @Test func `two changes of a topic's settings are both kept`() async throws {
+        let world = try await started()
+        let requests = try await overlap(world, ["retention.ms": "5"], ["retention.bytes": "7"])
+        #expect(try await finish(world, requests) == [0, 0])
+        let configs = try #require(world.metadata.topic(try name("orders"))).configs
+        #expect(configs["retention.ms"] == "5" && configs["retention.bytes"] == "7")
+        #expect(await world.controller.turns.isEmpty)
+    }
+
+    @Test func `a repeated change is no success if the first one fails`() async throws {
+        let world = try await started()
+        let requests = try await overlap(world, ["retention.ms": "5"], ["retention.ms": "5"])
+        world.log.setLeading(false)
+        let failure = KafkaError.notController.rawValue
+        #expect(try await finish(world, requests) == [failure, failure])
+    }
+
+    @Test func `a change must fit the one that was being committed`() async throws {
+        let world = try await started()
+        let requests = try await overlap(
+            world,
+            ["min.compaction.lag.ms": "1000"],
+            ["max.compaction.lag.ms": "10"]
+        )
+        #expect(try await finish(world, requests) == [0, KafkaError.invalidConfig.rawValue])
+    }
+}
+
+extension ClusterController {
+    /// Whether somebody waits for the turn to change a topic.
+    fileprivate func isAwaited(_ topic: String) -> Bool {
+        turns[.changing(topic)]?.isEmpty == false
+    }
+}
