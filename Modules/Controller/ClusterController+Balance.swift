@@ -136,7 +136,7 @@ extension ClusterController {
         guard !moves.isEmpty else { return }
         self.leaderState?.isEmptyingBrokers = true
         startTask { controller in
-            for move in moves { await controller.commit(.reassignPartition(move)) }
+            for move in moves { await controller.commit(move, plannedIn: metadata) }
             await controller.movesBegan(leaderState.epoch)
         }
     }

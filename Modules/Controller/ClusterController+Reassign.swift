@@ -94,9 +94,25 @@ extension ClusterController {
             LogLines.topicGetsCopies(partition.topic, count.0, count.1, logger)
         }
         startTask { controller in
-            for move in moves { await controller.commit(.reassignPartition(move)) }
+            for move in moves { await controller.commit(move, plannedIn: metadata) }
             await controller.copiesAdded(leaderState.epoch)
         }
+    }
+
+    /// Commits a move of the controller's own, unless the partition has another target by now.
+    ///
+    /// An operator may have chosen one since the plan was made, or a fixed number of copies.
+    func commit(_ move: PartitionReassignment, plannedIn earlier: ClusterMetadata) async {
+        guard let planned = earlier.partition(move.group) else { return }
+        await takeTurn(.changing(planned.topic.text))
+        defer { endTurn(.changing(planned.topic.text)) }
+        let present = store.metadata
+        guard let info = present.partition(move.group)?.info,
+            info.desired.map(\.broker) == planned.info.desired.map(\.broker),
+            present.topic(planned.topicID)?.configs.hasAutomaticReplicas
+                == earlier.topic(planned.topicID)?.configs.hasAutomaticReplicas
+        else { return }
+        await commit(.reassignPartition(move))
     }
 
     private func copiesAdded(_ epoch: ControllerEpoch) {

@@ -74,6 +74,28 @@ import Testing
         )
         #expect(try await finish(world, requests) == [0, KafkaError.invalidConfig.rawValue])
     }
+
+    @Test func `a move that was planned earlier does not undo an operator's`() async throws {
+        let world = await World(brokers: 4)
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        for id in Int32(1)...3 { try await world.register(id, level: FeatureLevel.newest) }
+        #expect(try await world.createTopic("orders", partitions: 6).errorCode == 0)
+        try await world.register(4, level: FeatureLevel.newest)
+        let controller = world.controller
+        world.log.hold { if case .reassignPartition = $0 { true } else { false } }
+        _ = try await world.log.propose(.decommissionBroker(1))
+        try await until("the first move away is proposed") { world.log.isHolding }
+        let move = PartitionMove(topicName: "orders", partitionID: 5, replicas: [2, 3])
+        let request = Task<Int16?, any Error> {
+            try await controller.reassignPartitions(ReassignPartitionsRequest(partitions: [move]))
+                .partitions.first?.errorCode
+        }
+        try await until("the operator waits") { await controller.isAwaited("orders") }
+        #expect(try await finish(world, [request]) == [0])
+        let partitions = try #require(world.metadata.topic(try name("orders"))).partitions
+        #expect(partitions[5].desired.map(\.broker) == [2, 3])
+        #expect(world.metadata.reassignmentCount == 6)
+    }
 }
 
 extension ClusterController {
