@@ -294,9 +294,10 @@ struct Delete: ToolCommand {
         usage: "martlet topic delete <name> ... [<option> ...]",
         discussion: """
             It says what would go, and asks; without a terminal nothing is deleted unless --yes is \
-            given. It ends when the topics are gone for all clients. Brokers free the disk a \
-            moment later, and one that is away when it is back. Where auto_create_topics is true, \
-            a producer that still runs creates the topic anew, without records.
+            given. It ends when the brokers that are online know of it; they free the disk a \
+            moment later. One that is away may serve the topic until it hears a controller: see \
+            martlet-clients(7). Where auto_create_topics is true, a producer that still runs \
+            creates the topic anew, without records.
             """
     )
 
