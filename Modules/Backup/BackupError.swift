@@ -8,6 +8,8 @@ public enum BackupError: Error, Equatable, Sendable, CustomStringConvertible {
     case unknownFormat(file: String, Int)
     /// A file is not as it was written.
     case damaged(file: String, reason: String)
+    /// The manifest was not replaced, because the new one could not be read again.
+    case tooLarge(file: String)
     /// The file system failed.
     case disk(DiskError)
 
@@ -18,6 +20,7 @@ public enum BackupError: Error, Equatable, Sendable, CustomStringConvertible {
         case .unknownFormat(let file, let format):
             "\(file) has format \(format): a later release has written it"
         case .damaged(let file, let reason): "\(file) is damaged: \(reason)"
+        case .tooLarge(let file): "\(file) would become too large to be read again"
         case .disk(let error): "\(error)"
         }
     }

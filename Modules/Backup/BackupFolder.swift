@@ -8,8 +8,8 @@ import RecordBatch
 /// - Thread: any, one at a time for writing; the calls block.
 public struct BackupFolder: Sendable {
     static let manifestName = "manifest.json"
-    /// A manifest of more is none of ours; 1 GiB.
-    static let manifestBytesMax: UInt64 = 1 << 30
+    /// A manifest of more is neither written nor read; 1 GiB.
+    var manifestBytesMax: UInt64 = 1 << 30
 
     /// Where it lies.
     public let path: String
@@ -114,13 +114,15 @@ public struct BackupFolder: Sendable {
     private func read(_ name: String) throws(BackupError) -> [UInt8] {
         do throws(DiskError) {
             let file = try files.open(name, .read)
-            return try file.read(Int(min(try file.size(), Self.manifestBytesMax)), at: 0)
+            return try file.read(Int(min(try file.size(), manifestBytesMax)), at: 0)
         } catch {
             throw .disk(error)
         }
     }
 
     /// Replaces the manifest; after a crash there is the old one or the new one.
+    ///
+    /// - Throws: ``BackupError/tooLarge(file:)`` if it could not be read again; the old one stays.
     public func save(_ manifest: BackupManifest) throws(BackupError) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -129,6 +131,9 @@ public struct BackupFolder: Sendable {
             text = try encoder.encode(manifest)
         } catch {
             throw .damaged(file: Self.manifestName, reason: "\(error)")
+        }
+        guard Self.headSize + text.count + 2 <= manifestBytesMax else {
+            throw .tooLarge(file: "\(path)/\(Self.manifestName)")
         }
         do throws(DiskError) {
             try create(path)

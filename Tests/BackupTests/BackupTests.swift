@@ -202,6 +202,19 @@ import Testing
         }
     }
 
+    @Test func `a manifest that could not be read again does not replace the old one`() throws {
+        let files = MemoryFiles()
+        var (folder, manifest) = try Self.make(files, batches: 1)
+        let name = "\(Self.path)/manifest.json"
+        let bytes = try #require(files.contents(of: name))
+        folder.manifestBytesMax = UInt64(bytes.count)
+        try folder.save(manifest)
+        let old = manifest
+        manifest.commits[0].group += "s"
+        #expect(throws: BackupError.tooLarge(file: name)) { try folder.save(manifest) }
+        #expect(try folder.manifest() == old)
+    }
+
     @Test func `a full disk ends the run, and what was whole stays`() throws {
         let files = MemoryFiles()
         let (folder, manifest) = try Self.make(files, batches: 2)

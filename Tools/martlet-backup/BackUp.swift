@@ -66,9 +66,19 @@ struct BackUp: ToolCommand {
             throw ToolFailure(
                 .refused,
                 error.isOccupied ? "another backup is writing to '\(to)'" : "\(error)",
-                advice: error.isOccupied
-                    ? nil : "What was copied before is kept: run the same command again."
+                advice: error.isOccupied ? nil : Self.advice(on: error)
             )
+        }
+    }
+
+    private static func advice(on error: BackupError) -> String {
+        switch error {
+        case .tooLarge:
+            """
+            What was copied before is kept; `martlet restore --partial` takes it. Delete groups \
+            with very long names (martlet group list), or put fewer topics into one folder.
+            """
+        default: "What was copied before is kept: run the same command again."
         }
     }
 }
