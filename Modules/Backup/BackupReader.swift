@@ -96,6 +96,21 @@ public struct BackupReader {
 }
 
 extension BackupFolder {
+    /// The files of a topic that cannot be opened or have another size; nothing of them is read.
+    public func lostFiles(of topic: BackupManifest.Topic) -> [BackupError] {
+        var problems: [BackupError] = []
+        for partition in topic.partitions {
+            for file in partition.files {
+                do throws(BackupError) {
+                    _ = try BackupReader(self, topic: topic.name, partition: partition.id, file)
+                } catch {
+                    problems.append(error)
+                }
+            }
+        }
+        return problems
+    }
+
     /// Verifies every byte of a topic's files; gives the first flaw of each file.
     ///
     /// - Parameter flaw: looks into the records of a batch, whose checksum is right, and says what

@@ -157,6 +157,7 @@ import Testing
         for count in [0, 1, 60, bytes.count - 1] {
             #expect(files.replaceContents(of: Self.file, with: Array(bytes.prefix(count))))
             #expect(folder.verify(manifest.topics[0]).count == 1, "\(count) bytes")
+            #expect(folder.lostFiles(of: manifest.topics[0]).count == 1, "\(count) bytes")
         }
         try files.remove(Self.file)
         #expect(folder.verify(manifest.topics[0]).count == 1, "a file that is missing")

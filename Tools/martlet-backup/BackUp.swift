@@ -24,7 +24,9 @@ struct BackUp: ToolCommand {
             continued in the same way: complete files stay. Until a run has \
             ended, the backup says what it lacks when it is restored or verified. If a \
             partition has lost records of the backup and uses their offsets again, as after \
-            `martlet topic recover`, it is named and nothing is added: go on in another folder.
+            `martlet topic recover`, it is named and nothing is added: go on in another folder. \
+            The same holds if a file of these topics is gone or has another size. Only \
+            `martlet log verify` reads what is in the files.
 
               martlet backup orders 'pay*' --to /backup/kafka
               martlet log verify /backup/kafka
@@ -78,6 +80,12 @@ struct BackUp: ToolCommand {
             What was copied before is kept; `martlet restore --partial` takes it. Delete groups \
             with very long names (martlet group list), or put fewer topics into one folder.
             """
+        case .damaged:
+            """
+            Without this file the backup can be neither continued nor restored. Put back a copy \
+            of it, or choose another folder. Keep this one: its .log files hold the records.
+            """
+        case .unknownFormat: "Use that release, or choose another folder."
         default: "What was copied before is kept: run the same command again."
         }
     }

@@ -80,6 +80,7 @@ final class BackupRun: Sendable {
         }
         manifest.cluster = id
         let known = try topics.map { try Self.known($0, in: manifest) }
+        try refuseLostFiles(of: known)
         try await refuseLosses(since: known, ends: latest)
         for (topic, earlier) in zip(topics, known) {
             var saved = earlier
@@ -166,6 +167,19 @@ final class BackupRun: Sendable {
         }
         saved.replicationFactor = Int16(clamping: copies)
         return saved
+    }
+
+    /// Throws if files of earlier runs are gone or cut: their topics could not be restored.
+    private func refuseLostFiles(of topics: [BackupManifest.Topic]) throws {
+        let problems = topics.flatMap { folder.lostFiles(of: $0) }
+        guard !problems.isEmpty else { return }
+        for problem in problems { Terminal.say("martlet backup: \(problem)") }
+        throw ToolFailure(
+            .refused,
+            "the backup in '\(folder.path)' is damaged; nothing was added",
+            advice: "Put these files back as they were, or choose another folder for the next "
+                + "backups. Keep this one: nobody else may have its records."
+        )
     }
 
     /// Throws if partitions have lost records that the backup has.

@@ -1,0 +1,36 @@
+import ClusterHarness
+import Glibc
+import Testing
+
+extension ClusterTests {
+    @Suite("When verbs end, and what they say then")
+    struct VerbEndingTests {
+        /// Runs a cluster of one broker, whose topic `a` has the records 1 to 200, a batch each.
+        private func run(_ name: String, _ body: (TestCluster) async throws -> Void) async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run(name, shape) { cluster in
+                try await cluster.succeed("topic", "create a --partitions 1")
+                let lines = (1...200).map { "\($0)\n" }.joined()
+                try await cluster.succeed("produce", "a --batch-size 1", input: lines)
+                try await body(cluster)
+            }
+        }
+
+        @Test func `a backup into a damaged folder is no success`() async throws {
+            try await run("backup-damaged") { cluster in
+                try await cluster.succeed("backup", "a --to files")
+                let file = "files/topics/a/0/00000000000000000000.log"
+                try writeFile("\(cluster.directory)/\(file)", "cut")
+                let cut = try await cluster.attempt("backup", "a --to files")
+                #expect(cut.exit == .status(1) && cut.errors.contains(file), "\(cut.report)")
+                try #require(unlink("\(cluster.directory)/\(file)") == 0)
+                let gone = try await cluster.attempt("backup", "a --to files")
+                #expect(gone.exit == .status(1) && gone.errors.contains(file), "\(gone.report)")
+                try writeFile("\(cluster.directory)/files/manifest.json", "")
+                let empty = try await cluster.attempt("backup", "a --to files")
+                #expect(empty.errors.contains("choose another folder"), "\(empty.report)")
+            }
+        }
+    }
+}
