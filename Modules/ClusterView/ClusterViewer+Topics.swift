@@ -91,9 +91,7 @@ extension ClusterViewer {
             var detail = partition
             (detail.logStart, detail.lastStable) = (starts[name], stable[name])
             (detail.highWatermark, detail.bytes) = (ends[name], sizes[name])
-            detail.positions = readers.compactMap { group in
-                group.positions[name].map { GroupPosition(group: group.listed.name, offset: $0) }
-            }
+            detail.positions = readers.compactMap { $0.position(in: name) }
             return detail
         }
     }

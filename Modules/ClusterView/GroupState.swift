@@ -40,6 +40,14 @@ struct GroupState: Sendable {
         return max(0, start &- position)
     }
 
+    /// Where it stands, for the page of a topic; nil if its name is longer than 255 bytes.
+    ///
+    /// That page repeats the name for each partition, and a client may choose one of 32 KiB.
+    func position(in name: PartitionName) -> GroupPosition? {
+        guard listed.name.utf8.count <= 255 else { return nil }
+        return positions[name].map { GroupPosition(group: listed.name, offset: $0) }
+    }
+
     /// The group as far as it is about one topic; nil if it does not read that.
     func reading(_ topic: String) -> GroupState? {
         guard names.contains(where: { $0.topic == topic }) else { return nil }
