@@ -212,6 +212,8 @@ struct FetchLimits: Sendable {
     var bytesMax: Int
     /// While all clients together hold more bytes than this, a spread fetch gets no records.
     var heldMax = Int.max
+    /// Whether it is answered at once and without records, because of the client's quota.
+    let isOverQuota: Bool
     let deadline: NIODeadline
 
     init(_ request: KafkaRequest, _ body: FetchRequest) {
@@ -221,6 +223,7 @@ struct FetchLimits: Sendable {
         listener = request.connection.listener.name
         bytesMin = Int(max(0, body.minBytes))
         bytesMax = Int(max(0, body.maxBytes))
+        isOverQuota = request.connection.mustWaitForRecords(request.clientID)
         let (now, wait) = (
             NIODeadline.now(), TimeAmount.milliseconds(Int64(max(0, body.maxWaitMs)))
         )

@@ -63,7 +63,7 @@ final class PendingFetch: WaitingFetch {
     /// Gathers what is there, and answers, reads from disk or parks.
     func look(mayPark: Bool) {
         bytes = 0
-        guard broker.memory.held <= limits.heldMax else { return answer() }
+        guard !limits.isOverQuota, broker.memory.held <= limits.heldMax else { return answer() }
         let bytesMax = min(limits.bytesMax, connection?.answerBytesMax ?? .max)
         var mustAnswer = false
         var mustRead = false

@@ -8,6 +8,8 @@ struct ConnectionQuota {
     /// The client that `share` belongs to, and the generation of the quotas then.
     fileprivate var client: (id: String, user: Principal, generation: Int)?
     fileprivate var share = QuotaShare()
+    /// Whether a fetch has counted in `share` on this connection.
+    fileprivate var hasFetched = false
     /// Since when the event loop works for this connection, if that is counted and it does.
     fileprivate var busySince: NIODeadline?
     /// Until then nothing is read: the client was over its quota.
@@ -30,11 +32,22 @@ extension KafkaConnection {
         }
         quota.share = broker.quotas.share(of: clientID, principal)
         quota.client = (clientID, principal, generation)
+        quota.hasFetched = false
         return quota.share
     }
 
     /// The longest answer to a fetch, so that its client need not wait for long afterwards.
     func fetchBytesMax(of clientID: String) -> Int { share(of: clientID).fetch?.amountMax ?? .max }
+
+    /// Whether a fetch gets no records: it is the first one here, and its client is over the quota.
+    ///
+    /// Otherwise a client could escape every wait with a new connection. Later fetches have waited
+    /// already; if they were refused too, one connection could take all from the client's others.
+    func mustWaitForRecords(_ clientID: String) -> Bool {
+        guard !broker.quotas.areNone, let bucket = share(of: clientID).fetch, !quota.hasFetched
+        else { return false }
+        return bucket.use(0, at: .now()) >= .milliseconds(1)
+    }
 
     /// The event loop begins to work for a request.
     func beginWork() { quota.busySince = broker.quotas.limitTime ? .now() : nil }
@@ -62,6 +75,7 @@ extension KafkaConnection {
         switch request.api {
         case .produce: wait = max(wait, share.produce?.use(request.memory, at: now) ?? .zero)
         case .fetch, .shareFetch:
+            quota.hasFetched = true
             wait = max(wait, share.fetch?.use(answer?.heldBytes ?? 0, at: now) ?? .zero)
         case .createTopics, .createPartitions, .deleteTopics:
             guard !request.knowsMutationQuota else { break }

@@ -55,6 +55,7 @@ final class PendingShareFetch: WaitingFetch {
         }
         broker.shard.shares.fetches[id.number] = self
         connection.parkedFetch = self
+        mustEnd = connection.mustWaitForRecords(exchange.request.clientID)
         look()
     }
 

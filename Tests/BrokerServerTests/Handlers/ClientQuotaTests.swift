@@ -185,6 +185,25 @@ struct ClientQuotaTests {
         try await broker.stop()
     }
 
+    @Test func `who is over the quota gets no records on a new connection`() async throws {
+        let scene = ShareServingTests()
+        let (broker, client) = try await scene.start()
+        try await scene.produce(client, testBatch([String(repeating: "x", count: 4_000)]))
+        try await scene.commit(Self.limit(["consumer_byte_rate": "1"]), broker)
+        for getsRecords in [true, false] {
+            let fetch = ServingTests.fetchRequest("t", 0, wait: 60_000)
+            let answer = try await broker.client().call(.fetch, 11, fetch, FetchResponse.self)
+            let partition = try #require(answer.responses.first?.partitions.first)
+            let bytes = partition.records?.readableBytes ?? 0
+            #expect((bytes > 0) == getsRecords)
+            #expect(partition.errorCode == 0 && answer.throttleTimeMs > 0)
+        }
+        let member = try await ShareMember("1", broker)
+        let shared = try await member.call(member.requests.fetch(wait: 60_000))
+        #expect(ShareMember.got(shared).isEmpty && shared.throttleTimeMs > 0)
+        try await broker.stop()
+    }
+
     @Test func `the time that requests take is limited too, for every API`() async throws {
         let broker = try await TestBroker.start()
         try await broker.reference.run { broker in
