@@ -23,10 +23,10 @@ struct Retry: ToolCommand {
             group martlet-dead-letters. Letters that are named are sent whenever they are named.
 
             A half message that nobody has decided is left out without --commit-half-messages, \
-            and stays in the list. A letter that its topic refuses, for instance as too large, is \
-            named, and the others are sent; the status is then 1. --all does not try it again: \
-            name it when the topic takes it. The status is also 1 for a letter that has no copy \
-            of its message.
+            and stays in the list. A letter that its topic refuses, for instance as too large, or \
+            whose topic is gone, is named, and the others are sent; the status is then 1. --all \
+            does not try it again: name it when the topic takes it. The status is also 1 for a \
+            letter that has no copy of its message.
             """
     )
 
@@ -83,8 +83,8 @@ struct Retry: ToolCommand {
                 .refused,
                 "\(Words.count(sender.refusedCount, "dead letter")) could not be sent back",
                 advice: """
-                    Raise max.message.bytes of the topic, or choose another with --to. Then name \
-                    each: martlet dead-letters retry \(topic) LETTER
+                    Create the topic if it is gone, raise its max.message.bytes, or choose another \
+                    with --to. Then name each: martlet dead-letters retry \(topic) LETTER
                     """
             )
         }
@@ -136,7 +136,7 @@ private final class LetterSender {
 
     /// How many were written, by topic.
     private(set) var counts: [String: Int] = [:]
-    /// How many their topics have refused.
+    /// How many their topics have refused, or have no topic any more.
     private(set) var refusedCount = 0
     /// How many have no copy of their message.
     private(set) var emptyCount = 0
@@ -145,6 +145,8 @@ private final class LetterSender {
     private let producer: Producer
     private let failures: Failures
     private var partitionCounts: [String: Int32] = [:]
+    /// Topics that letters come from and that do not exist.
+    private var goneTopics: Set<String> = []
 
     /// - Parameter target: nil for the topics that the letters come from.
     init(_ client: ClusterClient, to target: String?) async {
@@ -166,11 +168,17 @@ private final class LetterSender {
                 emptyCount += 1
                 continue
             }
+            guard let partition = try await partition(for: letter) else {
+                let topic = letter.history.topic
+                Terminal.say("\(letter.place) is left out: topic '\(topic)' does not exist")
+                refusedCount += 1
+                continue
+            }
             // The broker makes such a key for a compacted dead letter topic.
             let hasOwnKey = letter.record.key?.starts(with: "martlet-no-key/".utf8) == false
             records.append(
                 OutgoingRecord(
-                    partition: try await partition(for: letter),
+                    partition: partition,
                     key: hasOwnKey ? letter.record.key : nil,
                     value: letter.record.value,
                     headers: DeadLetter.originalHeaders(letter.record.headers),
@@ -212,10 +220,20 @@ private final class LetterSender {
         return refused
     }
 
-    private func partition(for letter: Letter) async throws -> PartitionName {
+    /// Where a letter goes; nil if that is the topic that it comes from, and there is none.
+    private func partition(for letter: Letter) async throws -> PartitionName? {
         let (topic, old) = (target ?? letter.history.topic, letter.history.partition)
+        // Whoever writes a letter chooses the name.
+        if target == nil, TopicName(topic) == nil || goneTopics.contains(topic) { return nil }
         if partitionCounts[topic] == nil {
-            partitionCounts[topic] = Int32(try await client.describe(topic: topic).partitions.count)
+            do throws(KafkaClientError) {
+                let described = try await client.describe(topic: topic)
+                partitionCounts[topic] = Int32(described.partitions.count)
+            } catch {
+                guard target == nil, case .unknownTopic = error else { throw error }
+                goneTopics.insert(topic)
+                return nil
+            }
         }
         let count = max(1, partitionCounts[topic] ?? 1)
         if topic == letter.history.topic, (0..<count).contains(old) {
