@@ -51,5 +51,14 @@ extension ClusterTests {
                 #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\n")
             }
         }
+
+        @Test func `consume ends when its reader has gone, also on an idle topic`() async throws {
+            try await run("consume-head") { cluster in
+                let tool = try Places.product("martlet-consume")
+                let line = "'\(tool)' a --from -1 --bootstrap \(cluster.bootstrap) | head -1"
+                let read = try await runCommand("sh", ["-c", line], in: cluster.directory)
+                #expect(read.isSuccess && read.output == "200\n", "\(read.report)")
+            }
+        }
     }
 }

@@ -134,8 +134,13 @@ struct Consume: ToolCommand {
             }
             let patience = Duration.seconds(cluster.timeout)
             let watch = Task { try await printing.giveUpWhenNothingComes(for: patience) }
+            let reader = Task {
+                try await waitUntilNobodyReads()
+                printing.stop()
+            }
             let failure = await printing.finished()
             watch.cancel()
+            reader.cancel()
             await consumer.stop()
             if let failure { throw failure }
         }

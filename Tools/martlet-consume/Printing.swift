@@ -80,6 +80,16 @@ struct RecordFormat: Sendable {
     }
 }
 
+/// Returns when the reader of stdout has gone, as after `| head -1`.
+///
+/// A write shows that too, but a topic may bring nothing to write for a long time.
+func waitUntilNobodyReads() async throws {
+    var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+    while poll(&output, 1, 0) <= 0 || output.revents & Int16(POLLERR) == 0 {
+        try await Task.sleep(for: .milliseconds(250))
+    }
+}
+
 /// Prints what the consumer brings, and knows when it is enough.
 ///
 /// - Thread: `take` on the client's event loop, which a slow reader of stdout holds up: that is
@@ -111,10 +121,15 @@ final class Printing: Sendable {
 
     var isDone: Bool { state.withLock { $0.isDone } }
 
-    func take(_ event: ConsumerEvent) {
+    func take(_ event: ConsumerEvent) { change { take(event, &$0) } }
+
+    /// Ends without a failure.
+    func stop() { change { $0.isDone = true } }
+
+    private func change(_ body: (inout State) -> Void) {
         let (waiter, failure) = state.withLock { state in
             guard !state.isDone else { return (Waiter?.none, (any Error)?.none) }
-            take(event, &state)
+            body(&state)
             // Under the lock, so that nobody learns of the end before it is printed.
             do {
                 if try !Terminal.deliver(state.output, to: STDOUT_FILENO) { state.isDone = true }

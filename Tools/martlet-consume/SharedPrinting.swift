@@ -76,6 +76,11 @@ final class SharedPrinting: Sendable {
         defer { for source in signals { source.cancel() } }
         let watch = Task { try await tellOfDeadLetters() }
         defer { watch.cancel() }
+        let reader = Task {
+            try await waitUntilNobodyReads()
+            input.finish()
+        }
+        defer { reader.cancel() }
         var failure: (any Error)?
         do {
             try await print(events, of: consumer, partitions) { input.yield(.lookAtLag) }
