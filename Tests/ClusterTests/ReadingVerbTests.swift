@@ -23,6 +23,11 @@ extension ClusterTests {
             #expect(audit.exit == .status(69), "\(audit.report)")
         }
 
+        @Test func `a state that no group can have is refused`() async throws {
+            let list = try await run("group", "$verb list --state Stabel \(Self.nobody)")
+            #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
+        }
+
         @Test func `a status that could not look is no success`() async throws {
             let status = "$verb status --etc . --out s \(Self.nobody)"
             #expect(try await run("cert", status).exit == .status(69))

@@ -28,7 +28,8 @@ struct List: ToolCommand {
         help: ArgumentHelp(
             "Only groups in this state, such as Stable or Empty; may be repeated.",
             valueName: "state"
-        )
+        ),
+        transform: List.knownState
     )
     var state: [String] = []
 
@@ -44,6 +45,18 @@ struct List: ToolCommand {
     @OptionGroup var output: OutputOptions
 
     @OptionGroup var cluster: ClusterOptions
+
+    /// A state as Kafka writes it, from a word in any letter case.
+    private static func knownState(_ word: String) throws -> String {
+        let states = [
+            "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling",
+            "Stable", "Dead",
+        ]
+        guard let state = states.first(where: { $0.lowercased() == word.lowercased() }) else {
+            throw ValidationError("the states are \(states.joined(separator: ", "))")
+        }
+        return state
+    }
 
     func perform() async throws {
         let known = try await cluster.withClient("martlet-group") { client in
