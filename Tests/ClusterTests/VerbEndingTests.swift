@@ -60,5 +60,33 @@ extension ClusterTests {
                 #expect(read.isSuccess && read.output == "200\n", "\(read.report)")
             }
         }
+
+        @Test func `an interrupted restore names the topic that is not whole`() async throws {
+            try await run("restore-interrupted") { cluster in
+                try await cluster.succeed("backup", "a --to files")
+                // With this quota the restore cannot end.
+                let quota = "quota --client-id martlet-restore --limit producer_byte_rate=1"
+                try await eventually("the cluster takes a quota") {
+                    try await cluster.attempt("cluster", quota).isSuccess
+                }
+                try await eventually("the broker knows it") {
+                    try await cluster.succeed("cluster", "quota").contains("martlet-restore")
+                }
+                let (folder, log) = ("\(cluster.directory)/files", "\(cluster.directory)/said")
+                let restore = try ChildProcess(
+                    Places.product("martlet-restore"),
+                    [folder, "--as", "copy", "--bootstrap", cluster.bootstrap],
+                    environment: commandEnvironment(),
+                    output: log,
+                    errors: log
+                )
+                try await eventually("the topic is there", within: .seconds(60)) {
+                    try await cluster.succeed("topic", "list").contains("copy")
+                }
+                restore.send(SIGINT)
+                #expect(try await restore.waitForExit(within: .seconds(60)) == .signal(SIGINT))
+                #expect(readFile(log).contains("interrupted: topic 'copy'"))
+            }
+        }
     }
 }

@@ -16,7 +16,8 @@ struct Restore: ToolCommand {
             First every byte of the backup is verified, and what is damaged is refused. Then the \
             topics are created with their settings, and get their records with keys, headers and \
             times. A topic that exists is never written to: delete it first, or choose another \
-            name with --as. The cluster need not be the one of the backup.
+            name with --as. The cluster need not be the one of the backup. A topic whose restore \
+            was interrupted is not whole, and may take larger records than it should: delete it.
 
             Records have the offsets that they had if the backup begins at offset 0 and has no \
             gaps. Consumer groups go on with the same records in any case. With --as they are left \
@@ -116,9 +117,15 @@ struct Restore: ToolCommand {
                 from: folder,
                 to: client
             )
-            try await run.perform(replicationFactor: replicationFactor)
-            // Under a new name the topic is a copy, and the groups may live.
-            if groups, newName == nil { try await run.commit() }
+            let warning = """
+                martlet restore: interrupted: topic '\(newName ?? topic.name)' may lack records, \
+                settings and offsets of groups: delete it, and restore it again
+                """
+            try await saying(whenInterrupted: warning) {
+                try await run.perform(replicationFactor: replicationFactor)
+                // Under a new name the topic is a copy, and the groups may live.
+                if groups, newName == nil { try await run.commit() }
+            }
             isWhole = isWhole && run.isWhole
         }
         guard !isWhole else { return }
