@@ -103,6 +103,10 @@ public struct BrokerConfig: Equatable, Sendable {
         if let config = all.first(where: { $0.isTopicDefault && $0.values.name == key }) {
             return "\(key) is a setting of topics; for all of them it is \(config.name)."
         }
+        for unit in [".hours", ".minutes"] where key.hasSuffix(unit) {
+            guard let config = named("\(key.dropLast(unit.count)).ms") else { continue }
+            return "Martlet has no \(key); set \(config.name) instead."
+        }
         return """
             \(key) cannot be changed while brokers run: where Martlet has such a setting, it \
             stands in the brokers' settings files.

@@ -30,6 +30,9 @@ import Testing
         #expect(
             refusal("log.retention.ms", "7d")?.contains("configuration log.retention.ms") == true
         )
+        for key in ["log.retention.hours", "log.retention.minutes"] {
+            #expect(refusal(key, "1")?.contains("set log.retention.ms") == true)
+        }
         #expect(refusal("unclean.leader.election.enable", "true") != nil)
         #expect(refusal("num.partitions", "0") != nil && refusal("num.partitions", "12") == nil)
         let lags = TopicConfigs([
