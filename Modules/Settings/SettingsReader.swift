@@ -162,7 +162,8 @@ final class SettingsReader {
             case .scalar(let text, _) = entry.value.content,
             let value = ByteSize.parse(text), range.contains(value)
         else {
-            refuse(entry, "\(wanted), such as 64MiB")
+            let example = min(max(64 << 20, range.lowerBound), range.upperBound)
+            refuse(entry, "\(wanted), such as \(ByteSize.text(example))")
             return nil
         }
         return value

@@ -254,6 +254,10 @@ private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
                 "segment_bytes must be a size from 1MiB to 1GiB, such as 64MiB, "
                     + "not \"99999999999GiB\""
             ),
+            (
+                "message_bytes_max: 64MiB",
+                "message_bytes_max must be a size from 1KiB to 32MiB, such as 32MiB, not \"64MiB\""
+            ),
             ("insecure_peers: yes", "insecure_peers must be true or false, not \"yes\""),
             (
                 "log_level: loud",
