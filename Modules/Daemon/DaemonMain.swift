@@ -107,7 +107,9 @@ public enum DaemonMain {
             print("\(path): \(settings.introduction)")
             return .success
         } catch {
-            StandardErrorSink.writePlain("\(error)\n")
+            // Only the errors of reading name the file by themselves.
+            let place = error is SettingsError ? "" : "\(path): "
+            StandardErrorSink.writePlain("\(place)\(error)\n")
             return .config
         }
     }

@@ -28,6 +28,13 @@ extension ClusterTests {
             #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
         }
 
+        @Test func `the check of settings names the file with a wrong network`() async throws {
+            let keys = "controller_id: 1\ncontrollers: [1@127.0.0.1:9190]\npeer_allow_list: [ten]\n"
+            let line = "cat > c.yaml; '\(try Places.product("controllerd"))' --config c.yaml"
+            let checked = try await run("why", "\(line) --check-config", input: keys)
+            #expect(checked.errors.contains("c.yaml: peer_allow_list: "), "\(checked.report)")
+        }
+
         @Test func `a status that could not look is no success`() async throws {
             let status = "$verb status --etc . --out s \(Self.nobody)"
             #expect(try await run("cert", status).exit == .status(69))
