@@ -157,6 +157,7 @@ import Testing
         for count in [0, 1, 60, bytes.count - 1] {
             #expect(files.replaceContents(of: Self.file, with: Array(bytes.prefix(count))))
             #expect(folder.verify(manifest.topics[0]).count == 1, "\(count) bytes")
+            #expect(folder.lostFiles(of: manifest.topics[0]).count == 1, "\(count) bytes")
         }
         try files.remove(Self.file)
         #expect(folder.verify(manifest.topics[0]).count == 1, "a file that is missing")
@@ -200,6 +201,19 @@ import Testing
         #expect(throws: BackupError.unknownFormat(file: "\(Self.path)/manifest.json", 2)) {
             try folder.manifest()
         }
+    }
+
+    @Test func `a manifest that could not be read again does not replace the old one`() throws {
+        let files = MemoryFiles()
+        var (folder, manifest) = try Self.make(files, batches: 1)
+        let name = "\(Self.path)/manifest.json"
+        let bytes = try #require(files.contents(of: name))
+        folder.manifestBytesMax = UInt64(bytes.count)
+        try folder.save(manifest)
+        let old = manifest
+        manifest.commits[0].group += "s"
+        #expect(throws: BackupError.tooLarge(file: name)) { try folder.save(manifest) }
+        #expect(try folder.manifest() == old)
     }
 
     @Test func `a full disk ends the run, and what was whole stays`() throws {

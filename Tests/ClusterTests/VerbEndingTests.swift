@@ -1,0 +1,92 @@
+import ClusterHarness
+import Glibc
+import Testing
+
+extension ClusterTests {
+    @Suite("When verbs end, and what they say then")
+    struct VerbEndingTests {
+        /// Runs a cluster of one broker, whose topic `a` has the records 1 to 200, a batch each.
+        private func run(_ name: String, _ body: (TestCluster) async throws -> Void) async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run(name, shape) { cluster in
+                try await cluster.succeed("topic", "create a --partitions 1")
+                let lines = (1...200).map { "\($0)\n" }.joined()
+                try await cluster.succeed("produce", "a --batch-size 1", input: lines)
+                try await body(cluster)
+            }
+        }
+
+        @Test func `a backup into a damaged folder is no success`() async throws {
+            try await run("backup-damaged") { cluster in
+                try await cluster.succeed("backup", "a --to files")
+                let file = "files/topics/a/0/00000000000000000000.log"
+                try writeFile("\(cluster.directory)/\(file)", "cut")
+                let cut = try await cluster.attempt("backup", "a --to files")
+                #expect(cut.exit == .status(1) && cut.errors.contains(file), "\(cut.report)")
+                try #require(unlink("\(cluster.directory)/\(file)") == 0)
+                let gone = try await cluster.attempt("backup", "a --to files")
+                #expect(gone.exit == .status(1) && gone.errors.contains(file), "\(gone.report)")
+                try writeFile("\(cluster.directory)/files/manifest.json", "")
+                let empty = try await cluster.attempt("backup", "a --to files")
+                #expect(empty.errors.contains("choose another folder"), "\(empty.report)")
+            }
+        }
+
+        @Test func `a dead letter whose topic is gone does not hold up the others`() async throws {
+            try await run("letters-gone") { cluster in
+                try await cluster.succeed("topic", "create letters --partitions 1")
+                for topic in ["gone", "no/name", "a"] {
+                    let headers = ["reason=x", "topic=\(topic)", "partition=0"]
+                        .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
+                    try await cluster.succeed("produce", "letters \(headers)", input: "\(topic)\n")
+                }
+                // A wrong --to uses up no letters.
+                let typo = try await cluster.attempt("dead-letters", "retry letters --all --to b")
+                #expect(!typo.isSuccess, "\(typo.report)")
+                let sent = try await cluster.attempt("dead-letters", "retry letters --all")
+                #expect(sent.exit == .status(1), "\(sent.report)")
+                #expect(sent.errors.contains("0@0 is left out: topic 'gone'"), "\(sent.report)")
+                try await cluster.succeed("dead-letters", "retry letters --all")
+                #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\n")
+            }
+        }
+
+        @Test func `consume ends when its reader has gone, also on an idle topic`() async throws {
+            try await run("consume-head") { cluster in
+                let tool = try Places.product("martlet-consume")
+                let line = "'\(tool)' a --from -1 --bootstrap \(cluster.bootstrap) | head -1"
+                let read = try await runCommand("sh", ["-c", line], in: cluster.directory)
+                #expect(read.isSuccess && read.output == "200\n", "\(read.report)")
+            }
+        }
+
+        @Test func `an interrupted restore names the topic that is not whole`() async throws {
+            try await run("restore-interrupted") { cluster in
+                try await cluster.succeed("backup", "a --to files")
+                // With this quota the restore cannot end.
+                let quota = "quota --client-id martlet-restore --limit producer_byte_rate=1"
+                try await eventually("the cluster takes a quota") {
+                    try await cluster.attempt("cluster", quota).isSuccess
+                }
+                try await eventually("the broker knows it") {
+                    try await cluster.succeed("cluster", "quota").contains("martlet-restore")
+                }
+                let (folder, log) = ("\(cluster.directory)/files", "\(cluster.directory)/said")
+                let restore = try ChildProcess(
+                    Places.product("martlet-restore"),
+                    [folder, "--as", "copy", "--bootstrap", cluster.bootstrap],
+                    environment: commandEnvironment(),
+                    output: log,
+                    errors: log
+                )
+                try await eventually("the topic is there", within: .seconds(60)) {
+                    try await cluster.succeed("topic", "list").contains("copy")
+                }
+                restore.send(SIGINT)
+                #expect(try await restore.waitForExit(within: .seconds(60)) == .signal(SIGINT))
+                #expect(readFile(log).contains("interrupted: topic 'copy'"))
+            }
+        }
+    }
+}
