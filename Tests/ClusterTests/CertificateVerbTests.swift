@@ -55,6 +55,20 @@ extension ClusterTests {
             try await body(Desk(folder: folder))
         }
 
+        @Test func `revocations at the same time are all kept`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--broker", "1=b1", "--controller", "1=b1")
+                let names = (1...8).map { "app\($0)" }
+                for name in names { _ = try await desk.done("init", "--client", name) }
+                try await withThrowingTaskGroup(of: Void.self) { group in
+                    for name in names { group.addTask { _ = try await desk.done("revoke", name) } }
+                    try await group.waitForAll()
+                }
+                let list = readFile("\(desk.store)/machines/b1/client-revoked")
+                for name in names { #expect(list.contains("# \(name)\n"), "\(list)") }
+            }
+        }
+
         @Test func `a second run adds machines and clients, and changes no key`() async throws {
             try await onDesk { desk in
                 _ = try await desk.done(

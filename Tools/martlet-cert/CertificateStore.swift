@@ -37,7 +37,7 @@ struct CertificateStore {
     let peers: StoredAuthority
     private let validity: Validity
 
-    /// Opens a folder.
+    /// Opens a folder; a process can do that only once, and others wait for its end.
     ///
     /// - Parameters:
     ///   - days: how long new certificates are valid.
@@ -55,6 +55,8 @@ struct CertificateStore {
         let now = Terminal.wallClockMilliseconds / 1_000
         validity = Validity(now: now, days: days)
         try SmallFiles.makeFolder(authorities, mode: 0o700)
+        // Lists are read and written back: two runs at once would lose each other's lines.
+        try SmallFiles.lock(authorities)
         // A second authority, for one that is only kept elsewhere, would split the cluster.
         let mayMake = ["machines", "clients"].allSatisfy {
             SmallFiles.names(in: "\(options.out)/\($0)").isEmpty

@@ -82,6 +82,14 @@ enum SmallFiles {
         try setAccess(to: path, mode: mode, owner: owner)
     }
 
+    /// Waits until no other process has locked a folder, and locks it until this one ends.
+    static func lock(_ folder: String) throws {
+        let handle = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard handle >= 0 else { throw failure("read", folder) }
+        // Some network file systems cannot lock a folder; the tool has to work there, too.
+        while flock(handle, LOCK_EX) != 0, errno == EINTR {}
+    }
+
     /// Says who may open a file or a folder.
     static func setAccess(to path: String, mode: mode_t, owner: Owner?) throws {
         if let owner, chown(path, owner.user, owner.group) != 0 {
