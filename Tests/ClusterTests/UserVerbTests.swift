@@ -76,6 +76,35 @@ extension ClusterTests {
             }
         }
 
+        @Test func `what is done while a password is typed is not undone`() async throws {
+            try await TestCluster.run("user-prompt", Self.oneBroker) { cluster in
+                // No pipe holds so much, so the second command begins while the first one reads.
+                let script = """
+                    { head -c 2000000 /dev/zero | tr '\\0' x
+                      echo secret | "$0" "$2" app --bootstrap "$3" >&2
+                      echo; } | "$0" "$1" app --bootstrap "$3"
+                    """
+                func overtake(_ slow: String, by quick: String) async throws -> CommandResult {
+                    let tool = try Places.product("martlet-user")
+                    let words = [tool, slow, quick, cluster.bootstrap]
+                    return try await runCommand(
+                        "sh",
+                        ["-c", script] + words,
+                        in: cluster.directory
+                    )
+                }
+                let first = try await Self.run(cluster, "user", "create", "b", input: "secret\n")
+                try #require(first.isSuccess, "\(first.report)")
+                let twice = try await overtake("create", by: "create")
+                #expect(twice.exit == .status(1), "\(twice.report)")
+                #expect(twice.errors.contains("a user 'app' already"), "\(twice.report)")
+                let gone = try await overtake("passwd", by: "delete")
+                #expect(gone.exit == .status(1), "\(gone.report)")
+                #expect(gone.errors.contains("no user 'app'"), "\(gone.report)")
+                #expect(try await Self.run(cluster, "user", "list").output == "b\n")
+            }
+        }
+
         @Test func `rules are made, explained and removed`() async throws {
             try await TestCluster.run("acl-verb", Self.oneBroker) { cluster in
                 let allowed = try await Self.run(

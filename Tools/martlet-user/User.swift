@@ -52,13 +52,24 @@ struct PasswordOptions: ParsableArguments {
     }
 
     /// Gives a user a new password, which a person or a pipe tells.
-    func set(ofUser name: String, _ client: ClusterClient) async throws {
+    ///
+    /// - Parameter check: throws if the user is to get none; its last result is returned.
+    func set<Found>(
+        ofUser name: String,
+        _ client: ClusterClient,
+        after check: () async throws -> Found
+    ) async throws -> Found {
+        _ = try await check()
+        let password = try NewPassword.read(for: name)
+        // A question can stay open for hours: the user may have been made or deleted meanwhile.
+        let found = try await check()
         try await client.setPassword(
-            try NewPassword.read(for: name),
+            password,
             ofUser: name,
             mechanisms: mechanisms,
             iterations: iterations
         )
+        return found
     }
 }
 
@@ -83,14 +94,14 @@ struct Create: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-user") { client in
-            guard try await !client.users().contains(where: { $0.name == user }) else {
+            try await password.set(ofUser: user, client) {
+                guard try await client.users().contains(where: { $0.name == user }) else { return }
                 throw ToolFailure(
                     .refused,
                     "there is a user '\(user)' already",
                     advice: "`martlet user passwd \(user)` changes the password."
                 )
             }
-            try await password.set(ofUser: user, client)
             print("created user '\(user)'")
         }
     }
@@ -115,8 +126,9 @@ struct Passwd: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-user") { client in
-            let before = try await known([user], client).flatMap(\.credentials)
-            try await password.set(ofUser: user, client)
+            let before = try await password.set(ofUser: user, client) {
+                try await known([user], client).flatMap(\.credentials)
+            }
             print("user '\(user)' has a new password")
             for old in before.map(\.mechanism) where !password.mechanisms.contains(old) {
                 Terminal.say("martlet user: the old password still works with \(old.rawValue)")
