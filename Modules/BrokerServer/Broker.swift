@@ -262,6 +262,8 @@ extension Broker {
         let change = metadata.apply(update)
         quotas.follow(metadata.cluster.clientQuotas)
         if logins.follow(metadata.cluster) { clients.close(logins.isGone) }
+        // A broker that was away hears at once that a user was deleted, and made again.
+        if !change.deletedUsers.isEmpty { clients.close(change.deletedUsers.contains) }
         shard.take(metadata.cluster)
         if rights.follow(metadata.cluster.accessRules) { clients.endWaits() }
         guard change.isContinued else { return pullMetadata() }

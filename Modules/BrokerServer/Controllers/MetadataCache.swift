@@ -50,6 +50,8 @@ final class MetadataCache {
         var isContinued = true
         /// The names of topics that exist no more.
         var deletedTopics: [String] = []
+        /// The users that its commands have deleted; later ones may have made them again.
+        var deletedUsers: Set<String> = []
         /// What is new since the version that was held, in order.
         var frames: [MetadataFrame] = []
     }
@@ -111,7 +113,9 @@ final class MetadataCache {
         }
         for (version, command, text) in update.commands where version > cluster.version {
             change.frames.append(.command(text, at: version, after: cluster.version))
-            for case .topicDeleted(let topic) in cluster.apply(command, at: version) {
+            let effects = cluster.apply(command, at: version)
+            for case .userRemoved(let name) in effects { change.deletedUsers.insert(name) }
+            for case .topicDeleted(let topic) in effects {
                 forgetLeaders(of: topic)
                 change.deletedTopics.append(topic.name.text)
             }

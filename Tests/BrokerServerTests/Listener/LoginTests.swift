@@ -1,4 +1,5 @@
 import Dispatch
+import InterBrokerProtocol
 import KafkaProtocol
 import LogCapture
 import Metadata
@@ -221,6 +222,35 @@ struct LoginTests {
         #expect(try await alice.isServed())
         #expect(try await alice.logIn("alice").errorCode != 0)
         try await alice.waitForClose()
+        try await scene.stop()
+    }
+
+    @Test func `a deleted user is disconnected also if the same news make it again`() async throws {
+        let scene = try await LoginScene.start()
+        let (alice, bob) = (try await scene.client(), try await scene.client())
+        #expect(try await alice.logIn("alice").errorCode == 0)
+        #expect(try await bob.logIn("bob").errorCode == 0)
+        try await scene.broker.reference.run { broker in
+            let from = broker.metadata.version
+            let other = broker.metadata.cluster.user("alice")?.credentials ?? []
+            let changes = [
+                UserChange(name: "bob", removed: [.scramSHA256, .scramSHA512]),
+                UserChange(name: "bob", set: other),
+            ]
+            let commands = zip([from + 1, from + 2], changes).map { version, change in
+                let text = String(decoding: MetadataCommand.changeUser(change).json, as: UTF8.self)
+                return VersionedCommand(version: version, command: text)
+            }
+            let push = MetadataChangedRequest(
+                version: from + 2,
+                fromVersion: from,
+                commands: commands
+            )
+            if let update = try? MetadataUpdate(push) { broker.apply(update) }
+        }
+        try await bob.waitForClose()
+        #expect(try await alice.isServed())
+        #expect(try await scene.client().logIn("bob", "secret of alice").errorCode == 0)
         try await scene.stop()
     }
 
