@@ -392,6 +392,7 @@ extension ClusterController {
         guard leaderState != nil else {
             throw RequestFailure(.notController, ProposalFailure.notLeader.description)
         }
+        let change = withPresentLists(change)
         if change.resourceType == 4 {
             return try await alterBrokers(change, validateOnly: validateOnly)
         }
@@ -432,6 +433,22 @@ extension ClusterController {
             for key in change.removed { configs[key] = nil }
             for entry in set.entries { configs[entry.key] = entry.value }
         }
+    }
+
+    /// Makes changed lists of what is committed: the broker may not have known the last change.
+    private func withPresentLists(_ change: ConfigChange) -> ConfigChange {
+        let metadata = store.metadata
+        let isBroker = change.resourceType == 4
+        let topic = TopicName(change.name).flatMap { metadata.topic($0) }
+        let present = isBroker ? metadata.brokerConfigs : topic.map { metadata.configs(of: $0) }
+        var change = change
+        for list in change.lists ?? [] {
+            let key = list.key
+            let config = isBroker ? BrokerConfig.named(key)?.values : TopicConfig.named(key)
+            guard let config else { continue }
+            change.set[key] = list.applied(to: present?[key] ?? config.defaultValue)
+        }
+        return change
     }
 
     /// Changes the settings of a topic.

@@ -120,7 +120,13 @@ package enum Samples {
             PartitionIncrease(name: "t", count: 6, assignments: ["3": [1]])
         ]),
         ControllerAlterConfigsRequest(resources: [
-            ConfigChange(resourceType: 2, name: "t", set: ["k": "v"], removed: ["x"])
+            ConfigChange(
+                resourceType: 2,
+                name: "t",
+                set: ["k": "v"],
+                removed: ["x"],
+                lists: [ListChange(key: "k", texts: "v", adds: true)]
+            )
         ]),
         AllocateProducerIDsRequest(count: 1000),
         RaftStreamRequest(

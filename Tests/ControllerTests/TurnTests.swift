@@ -75,6 +75,31 @@ import Testing
         #expect(try await finish(world, requests) == [0, KafkaError.invalidConfig.rawValue])
     }
 
+    @Test func `a list is changed as it is committed, not as the broker knew it`() async throws {
+        let world = await World()
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        for id in Int32(1)...3 { try await world.register(id, level: FeatureLevel.newest) }
+        #expect(try await world.createTopic("orders", partitions: 1).errorCode == 0)
+        let (controller, key) = (world.controller, "cleanup.policy")
+        func alter(_ value: String, _ list: ListChange) async throws -> String? {
+            let change = ConfigChange(
+                resourceType: 2,
+                name: "orders",
+                set: [key: value],
+                lists: [list]
+            )
+            let request = ControllerAlterConfigsRequest(resources: [change])
+            let answer = try await world.whileTicking { try await controller.alterConfigs(request) }
+            #expect(answer.resources.map(\.errorCode) == [0])
+            return world.metadata.topic(try name("orders"))?.configs[key]
+        }
+        let compact = ListChange(key: key, texts: "compact", adds: true)
+        #expect(try await alter("delete,compact", compact) == "delete,compact")
+        let keep = ListChange(key: key, texts: "delete", adds: false)
+        #expect(try await alter("compact", keep) == "compact")
+        #expect(try await alter("delete,compact", compact) == "compact")
+    }
+
     @Test func `a move that was planned earlier does not undo an operator's`() async throws {
         let world = await World(brokers: 4)
         _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))

@@ -200,9 +200,13 @@ private struct Alteration {
                 throw ConfigRefusal(.invalidRequest, "\(step.key) needs a value.")
             }
             guard let value = plain(given, of: step.key) else { continue }
-            change.set[step.key] =
-                operation == .set
-                ? value : try list(step.key, operation, value, in: metadata.cluster)
+            guard operation != .set else {
+                change.set[step.key] = value
+                continue
+            }
+            let list = ListChange(key: step.key, texts: value, adds: operation == .append)
+            change.set[step.key] = list.applied(to: try self.list(step.key, in: metadata.cluster))
+            change.lists = (change.lists ?? []) + [list]
         }
         if replacesAll, isBroker {
             change.removed = BrokerConfig.all.map(\.name).filter { change.set[$0] == nil }
@@ -222,24 +226,15 @@ private struct Alteration {
         return ConfigSpelling.plain(value, isBroker ? BrokerConfig.named(key)?.values.kind : nil)
     }
 
-    /// A list with texts added or taken away.
-    private func list(
-        _ key: String,
-        _ operation: Operation,
-        _ value: String,
-        in metadata: ClusterMetadata
-    ) throws(ConfigRefusal) -> String {
+    /// The value of a list, as far as this broker knows it.
+    private func list(_ key: String, in metadata: ClusterMetadata) throws(ConfigRefusal) -> String {
         let config = isBroker ? BrokerConfig.named(key)?.values : TopicConfig.named(key)
         guard let config, config.kind == .list, !isGroup else {
             throw ConfigRefusal(.invalidConfig, "\(key) is no list: it can only be set or deleted.")
         }
-        let texts = value.split(separator: ",")
         let present =
             isBroker
             ? metadata.brokerConfigs[key] : metadata.configs(ofTopic: name)?[config.name]
-        var list = (present ?? config.defaultValue).split(separator: ",")
-        list.removeAll { texts.contains($0) }
-        if operation == .append { list += texts }
-        return list.joined(separator: ",")
+        return present ?? config.defaultValue
     }
 }

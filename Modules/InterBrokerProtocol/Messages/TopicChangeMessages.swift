@@ -160,18 +160,24 @@ public struct ConfigChange: Codable, Equatable, Sendable {
     public var set: [String: String]
     /// Keys that get their default again.
     public var removed: [String]
+    /// How the values in `set` came about that are changed lists; nil if there are none.
+    ///
+    /// The controller makes these values again, of what is committed. An older one takes `set`.
+    public var lists: [ListChange]?
 
     /// Makes a value from its fields.
     public init(
         resourceType: Int8,
         name: String,
         set: [String: String] = [:],
-        removed: [String] = []
+        removed: [String] = [],
+        lists: [ListChange]? = nil
     ) {
         self.resourceType = resourceType
         self.name = name
         self.set = set
         self.removed = removed
+        self.lists = lists
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -179,6 +185,7 @@ public struct ConfigChange: Codable, Equatable, Sendable {
         case name
         case set
         case removed
+        case lists
     }
 
     /// Reads the fields; missing ones get their defaults.
@@ -188,6 +195,31 @@ public struct ConfigChange: Codable, Equatable, Sendable {
         name = try fields.decode(String.self, forKey: .name)
         set = try fields.decodeIfPresent([String: String].self, forKey: .set) ?? [:]
         removed = try fields.decodeIfPresent([String].self, forKey: .removed) ?? []
+        lists = try fields.decodeIfPresent([ListChange].self, forKey: .lists)
+    }
+}
+
+/// Texts that are added to a setting that is a list, or taken away from it.
+public struct ListChange: Codable, Equatable, Sendable {
+    /// The setting.
+    public var key: String
+    /// The texts, with commas between them.
+    public var texts: String
+    /// Whether they are added.
+    public var adds: Bool
+
+    /// Makes a value from its fields.
+    public init(key: String, texts: String, adds: Bool) {
+        self.key = key
+        self.texts = texts
+        self.adds = adds
+    }
+
+    /// What becomes of a list.
+    public func applied(to present: String) -> String {
+        let named = texts.split(separator: ",")
+        let others = present.split(separator: ",").filter { !named.contains($0) }
+        return (adds ? others + named : others).joined(separator: ",")
     }
 }
 
