@@ -39,6 +39,8 @@ final class Cleaning: @unchecked Sendable {
     private static let sliceBytes = 512 << 10
     /// A slice ends early when so many bytes were decompressed: its batches may hold gigabytes.
     private static let sliceUnpackedBytes = 8 << 20
+    /// `EIO`, for a disk that gives other bytes from one read to the next.
+    private static let readError: Int32 = 5
 
     private let directory: LogDirectory
     private let store: GroupStore
@@ -56,6 +58,8 @@ final class Cleaning: @unchecked Sendable {
         (Cleaning.never, Cleaning.never)
     /// Whether nobody else can have what is damaged here: then it stays as it is.
     private var isOnlyCopy = false
+    /// The base offsets of the damaged batches, whose keys the cleaner could not learn.
+    private var passedOver: Set<Offset> = []
     private var base: BaseWriter?
     private var bytesBefore: UInt64 = 0
 
@@ -234,6 +238,7 @@ final class Cleaning: @unchecked Sendable {
             keepsDamaged: isOnlyCopy
         )
         let enough = cleaner.bytesUnpacked + Self.sliceUnpackedBytes
+        passedOver.formUnion(batches.filter(\.isDamaged).map(\.row.baseOffset))
         for batch in batches where !batch.isDamaged {
             guard cleaner.bytesUnpacked < enough else { return (batch.row.index, false) }
             guard RecordBatchHeader(batch.bytes)?.recordCount != 0 else { continue }
@@ -313,6 +318,11 @@ final class Cleaning: @unchecked Sendable {
         if batch.isDamaged {
             let time = row.maxTimestamp
             return base.add(bytes, row, maxTimestamp: time, isLearnt: isLearnt, isDamaged: true)
+        }
+        // It is whole now, but its keys are unknown: a deletion in it would go without having
+        // deleted anything.
+        if passedOver.contains(row.baseOffset) {
+            throw .disk(DiskError(.read, store.directory, Self.readError))
         }
         let isEmpty = RecordBatchHeader(bytes)?.recordCount == 0
         switch isEmpty ? .nothing : isLearnt ? try cleaner.clean(row, bytes) : .whole {

@@ -435,7 +435,9 @@ extension SegmentReader {
                 guard keepsDamaged, case .entryDamaged = error,
                     let bytes = damagedBytes(of: row, in: span)
                 else { throw error }
-                batches.append(StoredBatch(row: row, bytes: bytes, isDamaged: true))
+                // The disk may have failed only for a moment.
+                let isWhole = !row.flags.contains(.lost) && Checksum.crc(bytes) == row.payloadCRC
+                batches.append(StoredBatch(row: row, bytes: bytes, isDamaged: !isWhole))
             }
         }
         return (batches, next)

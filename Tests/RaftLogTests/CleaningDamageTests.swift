@@ -1,0 +1,65 @@
+import Disk
+import Model
+import Testing
+
+@testable import RaftLog
+
+/// An only copy is cleaned around its damage, which may pass.
+@Suite struct CleaningDamageTests {
+    /// Keeps the newest record of each key, and does something before it learns the first one.
+    private final class Cleaner: LogCleaner {
+        private let keys = NewestOfKeys()
+        private let atFirst: @Sendable () -> Void
+
+        init(atFirst: @escaping @Sendable () -> Void) { self.atFirst = atFirst }
+
+        func scan(_ row: EntryRow, _ batch: [UInt8]) throws(RaftLogError) -> Bool {
+            if keys.scanned == 0 { atFirst() }
+            return try keys.scan(row, batch)
+        }
+
+        func clean(_ row: EntryRow, _ batch: [UInt8]) throws(RaftLogError) -> CleanedBatch {
+            try keys.clean(row, batch)
+        }
+    }
+
+    private static func clean(_ harness: Harness, by cleaner: Cleaner) throws {
+        let log = try #require(harness.groups[1001])
+        let done = Box<Result<CleaningReport?, RaftLogError>>()
+        harness.directory.clean(1001, upTo: log.lastIndex, by: cleaner) { done.set($0) }
+        harness.run()
+        _ = try #require(done.value).get()
+        log.adoptBeginning()
+    }
+
+    /// Changes a bit of the second batch, which has the offsets 2 and 3, and names its file.
+    @discardableResult
+    private static func damage(_ harness: Harness) throws -> String {
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let path = SegmentPath.of(store.directory, 1, "log")
+        #expect(harness.files.flipBit(of: path, at: 800))
+        return path
+    }
+
+    /// Each of five segments is read once to learn its keys, and once to clean it.
+    @Test(arguments: 0..<10)
+    func `a batch that the disk refuses twice is cleaned like all others`(skip: Int) throws {
+        let harness = try CleaningTests.fill()
+        let left = CleaningTests.cleaned(try harness.readRecords())
+        harness.files.failRead(path: ".log", skip: skip, times: 2)
+        #expect(try harness.clean() != nil)
+        #expect(try harness.readRecords() == left)
+    }
+
+    @Test func `a batch that is whole again does not count as learnt`() throws {
+        let harness = try CleaningTests.fill()
+        let all = try harness.readRecords()
+        let (files, path) = (harness.files, try Self.damage(harness))
+        let healing = Cleaner(atFirst: { _ = files.flipBit(of: path, at: 800) })
+        #expect(throws: RaftLogError.self) { try Self.clean(harness, by: healing) }
+        #expect(harness.failure.value == nil)
+        #expect(try harness.readRecords() == all)
+        #expect(try harness.clean() != nil)
+        #expect(try harness.readRecords() == CleaningTests.cleaned(all))
+    }
+}
