@@ -372,6 +372,9 @@ extension RecordBatchHeader {
 }
 
 extension BatchCleaner: LogCleaner {
+    /// Records before this offset are forgotten already.
+    public var firstOffset: Offset { plan.start }
+
     /// Learns the keys of a batch; see ``scan(_:)``.
     public func scan(_ row: EntryRow, _ batch: [UInt8]) throws(RaftLogError) -> Bool {
         try scan(batch)

@@ -316,6 +316,8 @@ final class Cleaning: @unchecked Sendable {
         let (row, bytes) = (batch.row, batch.bytes)
         bytesBefore += UInt64(row.length)
         if batch.isDamaged {
+            // The last batch stays in any case: a base ends where its log begins.
+            if row.nextOffset <= cleaner.firstOffset, row.nextOffset < place.nextOffset { return }
             let time = row.maxTimestamp
             return base.add(bytes, row, maxTimestamp: time, isLearnt: isLearnt, isDamaged: true)
         }

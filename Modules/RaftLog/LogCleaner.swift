@@ -20,11 +20,17 @@ public protocol LogCleaner: AnyObject, Sendable {
 
     /// How many bytes it has decompressed so far: the size of a batch does not tell its work.
     var bytesUnpacked: Int { get }
+
+    /// Records before this offset are deleted, so a damaged batch there need not stay.
+    var firstOffset: Offset { get }
 }
 
 extension LogCleaner {
     /// Nothing, for a cleaner that does not decompress.
     public var bytesUnpacked: Int { 0 }
+
+    /// The very first one, for a cleaner that knows of no deleted records.
+    public var firstOffset: Offset { 0 }
 }
 
 /// What is left of a batch after cleaning.

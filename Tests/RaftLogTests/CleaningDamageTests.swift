@@ -10,8 +10,12 @@ import Testing
     private final class Cleaner: LogCleaner {
         private let keys = NewestOfKeys()
         private let atFirst: @Sendable () -> Void
+        let firstOffset: Offset
 
-        init(atFirst: @escaping @Sendable () -> Void) { self.atFirst = atFirst }
+        init(from first: Offset = 0, atFirst: @escaping @Sendable () -> Void = {}) {
+            self.firstOffset = first
+            self.atFirst = atFirst
+        }
 
         func scan(_ row: EntryRow, _ batch: [UInt8]) throws(RaftLogError) -> Bool {
             if keys.scanned == 0 { atFirst() }
@@ -61,5 +65,17 @@ import Testing
         #expect(try harness.readRecords() == all)
         #expect(try harness.clean() != nil)
         #expect(try harness.readRecords() == CleaningTests.cleaned(all))
+    }
+
+    @Test func `a damaged batch goes when all of its records are deleted`() throws {
+        let harness = try CleaningTests.fill()
+        let log = try #require(harness.groups[1001])
+        try Self.damage(harness)
+        try Self.clean(harness, by: Cleaner(from: 3))
+        #expect(throws: RaftLogError.self) { try harness.readRecords() }
+        try harness.fillKeyed(segments: 1, from: 5, log)
+        let left = CleaningTests.cleaned(try harness.readRecords(from: 4))
+        try Self.clean(harness, by: Cleaner(from: 4))
+        #expect(try harness.readRecords().filter { $0.offset >= 4 } == left)
     }
 }
