@@ -29,6 +29,13 @@ extension SegmentReader {
             } else if makesRows, let gap = try gap(around: entry, after: rows.last, in: span) {
                 // The rows behind the gap follow in the next round.
                 let whole = view.isBase ? madeInBase(gap, in: span) : made(gap, in: span)
+                // A lost row cannot stand for so many offsets.
+                guard whole != nil || gap.offsetCount != nil else {
+                    throw damaged(
+                        source(span, "entries").path,
+                        "the row of entry \(entry) is wrong"
+                    )
+                }
                 let all = whole ?? madeAroundDamage(gap, in: span) ?? gap.lostRows
                 let wanted = all.dropFirst(Int(entry - gap.first))
                 rows.append(contentsOf: wanted.prefix(count - rows.count))
@@ -108,7 +115,8 @@ extension SegmentReader {
             return nil
         }
         let gap = RowGap(before: before, logEnd: logEnd, last: last, end: end)
-        return gap.offsetCount == nil ? nil : gap
+        // Between two batches of a base any number of records may be gone.
+        return gap.offsetCount != nil || view.isBase ? gap : nil
     }
 
     /// The first of the damaged rows that follow each other up to an entry's.

@@ -80,4 +80,37 @@ import Testing
         #expect(!guess.row(after: place).agrees(with: bytes))
         #expect(StoredBatch(row: guess.row(after: place), bytes: bytes).row.agrees(with: bytes))
     }
+
+    @Test func `a row is made again beside a gap of billions of offsets`() throws {
+        final class WithoutWide: LogCleaner {
+            func scan(_ row: EntryRow, _ batch: [UInt8]) -> Bool { true }
+            func clean(_ row: EntryRow, _ batch: [UInt8]) -> CleanedBatch {
+                row.offsetCount > 2 ? .nothing : .whole
+            }
+        }
+        var builder = RecordBatchBuilder()
+        builder.append(key: [1], value: [2], timestamp: 70)
+        var wide = builder.build()
+        // The first byte of the last offset delta.
+        wide[23] = 0x70
+        for row in [2, 3] {
+            let harness = try Harness()
+            let log = try harness.create(1001, isAlone: true)
+            try harness.fillKeyed(segments: 1, log)
+            let batches = [BatchPayload(bytes: wide), BatchPayload(bytes: wide)]
+            try harness.append(log, term: 1, batches, commit: log.lastIndex + 2)
+            try harness.fillKeyed(segments: 1, from: 2, log)
+            let done = Box<Result<CleaningReport?, RaftLogError>>()
+            harness.directory.clean(1001, upTo: log.lastIndex, by: WithoutWide()) { done.set($0) }
+            harness.run()
+            _ = try #require(done.value).get()
+            log.adoptBeginning()
+            let records = try harness.readRecords()
+            #expect(records.count == 12 && log.nextOffset.rawValue > Int64(Int32.max))
+            let files = try CleaningTests.baseFiles(harness)
+            let path = try #require(files.first { $0.hasSuffix("entries") })
+            Self.damage(rows: row..<row + 1, of: path, in: harness)
+            #expect(try harness.readRecords() == records)
+        }
+    }
 }
