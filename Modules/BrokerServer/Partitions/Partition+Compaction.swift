@@ -109,6 +109,8 @@ extension Partition {
     private func endBehindNotes(in replica: Replica) -> Offset? {
         let (offset, bytes) = cleaning.noteSegments
         let log = replica.log
+        // Records whose keys were not learnt may be too young, or belong to an open transaction.
+        guard log.learntEndOffset >= offset else { return nil }
         return log.hasCleanedRecords && offset == log.entriesStartOffset && bytes > log.cleanedBytes
             ? offset : nil
     }
