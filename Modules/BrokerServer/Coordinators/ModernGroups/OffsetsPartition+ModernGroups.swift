@@ -90,6 +90,7 @@ extension OffsetsPartition {
         if let classic = groups[id] {
             // During a rebalance nobody knows who reads what; the client asks again.
             guard [.empty, .stable].contains(classic.state), classic.storing.isEmpty else {
+                if let instanceID = beat.instanceID { stopWaiting(for: instanceID, in: classic) }
                 throw GroupRefusal(.coordinatorLoadInProgress, "The classic group is rebalancing.")
             }
             if classic.state == .stable {
@@ -105,6 +106,17 @@ extension OffsetsPartition {
             throw GroupRefusal(.groupMaxSizeReached, "The coordinator has too many groups.")
         }
         return LiveModernGroup(ModernGroup(id: id, kind: kind, settings: settings))
+    }
+
+    /// Lets a rebalance go on without a static member that has come back with the other protocol.
+    ///
+    /// Otherwise each would wait for the other, until the former session has ended. A member that
+    /// has joined this rebalance stays: it still runs, and would join again after each removal.
+    private func stopWaiting(for instanceID: String, in classic: ClassicGroup) {
+        guard classic.state == .preparingRebalance,
+            let member = classic.index(ofInstance: instanceID), classic.members[member].join == nil
+        else { return }
+        _ = leave(classic.id, [LeavingMember(memberID: "", instanceID: instanceID)])
     }
 
     /// Whether a live group may be made; a name that is stored already needs no more room.

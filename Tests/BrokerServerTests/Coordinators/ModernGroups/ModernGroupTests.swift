@@ -308,6 +308,27 @@ import Testing
         #expect(driver.join(driver.joinRequest(classic.memberID))?.leader == classic.memberID)
     }
 
+    @Test func `a rebalance does not wait for a static member that has changed its protocol`()
+        throws
+    {
+        var request = driver.joinRequest("")
+        request.instanceID = "one"
+        let former = try #require(driver.join(request))
+        #expect(driver.sync(former, gives: all) == all)
+        var answer: JoinAnswer?
+        request = driver.joinRequest("")
+        request.instanceID = "two"
+        driver.table.join("g", request) { answer = $0 }
+        #expect(driver.error(Driver.joining("twin", instance: "two")) == .coordinatorLoadInProgress)
+        #expect(answer == nil)
+        #expect(driver.error(Driver.joining("new", instance: "one")) == .coordinatorLoadInProgress)
+        let other = try #require(answer)
+        #expect(other.members.map(\.memberID) == [other.memberID])
+        #expect(driver.sync(other, gives: all) == all)
+        try driver.answer(Driver.joining("new", instance: "one"))
+        #expect(driver.group?.members.keys.sorted() == [other.memberID, "new"])
+    }
+
     @Test func `a converted group is loaded whatever partitions its leader has named`() throws {
         let driver = Driver { $0.partitionBytesMax = 100_000 }
         driver.world.topics.set("large", partitions: 10_000)
