@@ -14,11 +14,11 @@ enum KafkaRequests {
             divider: .produce,
             ProduceHandler.handle
         ),
-        // Its size keeps it below 10,000 partitions, which one turn can look at.
+        // One consumer may name all topics of a broker, and each can take 300 bytes.
         KafkaRequestEntry(
             .fetch,
             needs: [.topic(.read)],
-            requestBytesMax: 256 << 10,
+            requestBytesMax: 2 << 20,
             itemsMax: LongRequests.partItemsMax,
             hasLongAnswers: true,
             FetchHandler.handle
