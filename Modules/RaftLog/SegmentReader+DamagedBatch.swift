@@ -182,7 +182,7 @@ extension SegmentReader {
 }
 
 extension BatchPayload {
-    /// Whether Kafka's checksum is right. It does not cover the offset, length and epoch.
+    /// Whether Kafka's checksum is right, which does not cover the offset, length and epoch.
     var hasRightChecksum: Bool {
         body.withUnsafeReadableBytes { bytes in
             let crc = bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)
