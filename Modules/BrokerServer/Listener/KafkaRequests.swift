@@ -3,6 +3,10 @@ import Model
 
 /// What the client listener answers: this list is complete, nothing registers itself elsewhere.
 enum KafkaRequests {
+    /// For a request that is not divided and may name all topics of a broker: each can take 300
+    /// bytes. The limit of its elements keeps its turn short.
+    private static let allTopicsBytesMax = 2 << 20
+
     /// Every API, in the order of its key.
     static let all: [KafkaRequestEntry] = [
         // Record batches are slices of the frame; only the limit of all frames counts.
@@ -14,11 +18,10 @@ enum KafkaRequests {
             divider: .produce,
             ProduceHandler.handle
         ),
-        // One consumer may name all topics of a broker, and each can take 300 bytes.
         KafkaRequestEntry(
             .fetch,
             needs: [.topic(.read)],
-            requestBytesMax: 2 << 20,
+            requestBytesMax: allTopicsBytesMax,
             itemsMax: LongRequests.partItemsMax,
             hasLongAnswers: true,
             FetchHandler.handle
@@ -106,6 +109,7 @@ enum KafkaRequests {
         KafkaRequestEntry(
             .addPartitionsToTxn,
             needs: [.transactionalID(.write), .topic(.write), .cluster(.clusterAction)],
+            requestBytesMax: allTopicsBytesMax,
             itemsMax: LongRequests.partItemsMax,
             TransactionHandlers.addPartitions
         ),
@@ -169,6 +173,7 @@ enum KafkaRequests {
         KafkaRequestEntry(
             .describeLogDirs,
             needs: [.cluster(.describe)],
+            requestBytesMax: allTopicsBytesMax,
             itemsMax: LongRequests.partItemsMax,
             hasLongAnswers: true,
             DescribeLogDirsHandler.handle
@@ -190,6 +195,7 @@ enum KafkaRequests {
         KafkaRequestEntry(
             .electLeaders,
             needs: [.cluster(.alter)],
+            requestBytesMax: allTopicsBytesMax,
             itemsMax: LongRequests.partItemsMax,
             RecoveryHandlers.electLeaders
         ),
@@ -339,6 +345,7 @@ enum KafkaRequests {
         KafkaRequestEntry(
             .describeShareGroupOffsets,
             needs: [.group(.describe), .topic(.describe)],
+            requestBytesMax: allTopicsBytesMax,
             itemsMax: LongRequests.partItemsMax,
             hasLongAnswers: true,
             ShareOffsetHandlers.describe
@@ -346,12 +353,15 @@ enum KafkaRequests {
         KafkaRequestEntry(
             .alterShareGroupOffsets,
             needs: [.group(.read), .topic(.read)],
+            requestBytesMax: allTopicsBytesMax,
             itemsMax: LongRequests.partItemsMax,
             ShareOffsetHandlers.alter
         ),
         KafkaRequestEntry(
             .deleteShareGroupOffsets,
             needs: [.group(.delete), .topic(.read)],
+            requestBytesMax: allTopicsBytesMax,
+            itemsMax: LongRequests.partItemsMax,
             ShareOffsetHandlers.delete
         ),
         KafkaRequestEntry(

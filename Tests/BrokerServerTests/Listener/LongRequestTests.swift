@@ -114,8 +114,11 @@ import Testing
                         }
                     ]
                 },
-                "exceeds its limit"
+                "request with more than 20000 elements"
             )
+        case .addPartitionsToTxn, .describeLogDirs, .describeShareGroupOffsets,
+            .alterShareGroupOffsets, .deleteShareGroupOffsets:
+            refused(api, WideRequestTests.request(api, names), "request with more than 20000")
         default: .short
         }
     }
