@@ -64,10 +64,10 @@ extension ClassicGroup {
         guard count <= settings.membersMax else { return false }
         if request.memberID.isEmpty, pending.count >= settings.membersMax { return false }
         var bytes = request.clientID.utf8.count + request.protocolType.utf8.count
-        for offered in request.protocols {
-            bytes += offered.name.utf8.count + offered.metadata.count
+        bytes += MemberProtocol.largest(of: request.protocols)
+        for member in members.indices where member != known {
+            bytes += members[member].storedByteCount
         }
-        for member in members.indices where member != known { bytes += members[member].byteCount }
         return bytes <= settings.groupBytesMax
     }
 

@@ -207,7 +207,7 @@ extension ClassicGroup {
         for member in members.indices {
             members[member].assignment = assignments[members[member].id] ?? []
         }
-        guard members.reduce(0, { $0 + $1.byteCount }) <= settings.groupBytesMax else {
+        guard members.reduce(0, { $0 + $1.storedByteCount }) <= settings.groupBytesMax else {
             return resetAssignments(.unknownServerError, now)
         }
         store(.assignment(generation: generation), image: image)

@@ -4,6 +4,14 @@ import NIOCore
 struct MemberProtocol: Equatable, Sendable {
     let name: String
     let metadata: [UInt8]
+
+    /// The bytes of its name and its data.
+    var byteCount: Int { name.utf8.count + metadata.count }
+
+    /// The bytes of the largest one.
+    static func largest(of protocols: [MemberProtocol]) -> Int {
+        protocols.reduce(0) { max($0, $1.byteCount) }
+    }
 }
 
 /// The number of a request that waits for its answer.
@@ -47,12 +55,15 @@ struct ClassicGroupMember: Equatable, Sendable {
         protocols.first { name?.hasBytes(of: $0.name) == true }?.metadata ?? []
     }
 
-    /// Roughly what the member occupies in memory and in the group's record.
-    var byteCount: Int {
-        var count = id.utf8.count + clientID.utf8.count + clientHost.utf8.count + assignment.count
-        count += instanceID?.utf8.count ?? 0
-        for offered in protocols { count += offered.name.utf8.count + offered.metadata.count }
-        return count + 32
+    /// Roughly what the member occupies in memory.
+    var byteCount: Int { protocols.reduce(bytesWithoutProtocols) { $0 + $1.byteCount } }
+
+    /// Roughly the most that it occupies in the group's record, which holds only one protocol.
+    var storedByteCount: Int { bytesWithoutProtocols + MemberProtocol.largest(of: protocols) }
+
+    private var bytesWithoutProtocols: Int {
+        let count = id.utf8.count + clientID.utf8.count + clientHost.utf8.count + assignment.count
+        return count + (instanceID?.utf8.count ?? 0) + 32
     }
 }
 

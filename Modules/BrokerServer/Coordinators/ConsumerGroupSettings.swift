@@ -19,7 +19,10 @@ public struct ConsumerGroupSettings: Sendable {
     static let membersLimit = 10_000
     /// Protocols that a member may offer; clients know two or three.
     public var protocolsMax = 16
-    /// Bytes of protocols, identities and assignments of one group; 1 MiB less a batch's headers.
+    /// Bytes of the record of one group; 1 MiB less a batch's headers.
+    ///
+    /// It holds identities, assignments and one protocol of each member. All protocols count
+    /// against ``partitionBytesMax``.
     public var groupBytesMax = 1_000_000
     /// Groups with members, or once stored, of one partition of `__consumer_offsets`; 10,000.
     public var groupsMax = 10_000

@@ -77,6 +77,24 @@ struct ClassicGroupRefusalTests {
         #expect(driver.stores.isEmpty)
     }
 
+    /// The Java client offers two protocols by default, each with all names of its topics.
+    @Test func `only the largest protocol of a member counts against a group's bytes`() {
+        var settings = ConsumerGroupSettings.quick
+        settings.groupBytesMax = 1_000
+        var driver = ClassicGroupDriver(settings)
+        let topics = String(repeating: "x", count: 400)
+        let both = [("range", topics), ("cooperative-sticky", topics)]
+        let first = driver.joinNew(protocols: both)
+        let sync = driver.sync(first.id, [first.id: topics])
+        #expect(driver.syncs[sync]?.assignment.count == 400)
+        let small = String(topics.prefix(80))
+        // `joinNew` expects that the group has room for it.
+        _ = driver.joinNew(protocols: [("range", small), ("cooperative-sticky", small)])
+        #expect(driver.group.members.count == 2)
+        let late = driver.join(driver.request(protocols: [("range", ""), ("other", topics)]))
+        #expect(driver.joins[late]?.error == .groupMaxSizeReached)
+    }
+
     @Test func `a request of another generation is refused`() {
         var (driver, leader, _) = ClassicGroupDriver.twoStable()
         #expect(driver.heartbeat(leader, generation: 1) == .illegalGeneration)
