@@ -402,16 +402,17 @@ import Testing
         }
     }
 
-    @Test(arguments: [".log", ".entries"])
-    func `the only copy is not cleaned while the disk refuses to read it`(ending: String) throws {
+    @Test(arguments: [[".log"], [".log", ".entries"]])
+    func `the only copy is not cleaned while the disk refuses to read it`(endings: [String]) throws
+    {
         let harness = try Source().harness
         try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
-        let path = try #require(
-            harness.files.paths.last { $0.contains(".base/") && $0.hasSuffix(ending) }
-        )
-        harness.files.breakSector(of: path, at: 0)
+        let paths = try endings.map { ending in
+            try #require(harness.files.paths.last { $0.contains(".base/") && $0.hasSuffix(ending) })
+        }
+        for path in paths { harness.files.breakSector(of: path, at: 0) }
         #expect(throws: RaftLogError.self) { try harness.clean(NewestOfKeys()) }
-        #expect(harness.files.paths.contains(path))
+        #expect(paths.allSatisfy(harness.files.paths.contains))
     }
 
     @Test func `a base of which not all keys were learnt is copied as a whole`() throws {

@@ -60,6 +60,15 @@ import Testing
         }
     }
 
+    @Test func `rows that the disk refuses to read are made again`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
+        let left = CleaningTests.cleaned(try harness.readRecords())
+        harness.files.breakSector(of: path, at: 0)
+        #expect(try harness.clean() != nil)
+        #expect(try harness.readRecords() == left)
+    }
+
     @Test func `a damaged batch is not taken for whole because its row is damaged, too`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         let records = try harness.readRecords()
