@@ -53,6 +53,21 @@ import Testing
         }
     }
 
+    @Test func `a read that waits for the last other voter ends when that is removed`() throws {
+        let cluster = HostCluster(hosts: 2)
+        try cluster.startGroup()
+        let leader = try #require(cluster.waitForLeader().flatMap { cluster.replica($0) })
+        let other = try #require(cluster.hosts.first { $0.node != leader.nodeID })
+        cluster.loses = { $0.type == .heartbeatResponse }
+        var answers: [Bool] = []
+        leader.readBarrier { answers.append($0) }
+        cluster.settle()
+        #expect(answers.isEmpty)
+        #expect(isDone(change([.init(.removeNode, other.node)], by: leader, in: cluster)))
+        leader.readBarrier { answers.append($0) }
+        #expect(cluster.run { answers == [true, true] })
+    }
+
     @Test func `a founder that starts late and joins learns the members from the log`() throws {
         let cluster = HostCluster()
         let late = cluster.hosts[2]

@@ -85,6 +85,8 @@ extension RaftNode {
                 _ = maybeSendAppend(place, evenIfEmpty: false)
             }
         }
+        // The same holds for reads, and a leader that is alone now would get no further answer.
+        answerConfirmedReads()
         if transferee != .none, !members.voters.contains(transferee) { transferee = .none }
         return state
     }
