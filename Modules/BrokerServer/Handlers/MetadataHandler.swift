@@ -298,10 +298,7 @@ extension Partition {
     /// None where there is no replica.
     var inSyncNodes: [NodeID] {
         guard let replica else { return [] }
-        return replica.configuration.inSync(leader: identity.node) { node in
-            guard let progress = replica.progress(of: node) else { return false }
-            return progress.isActive && progress.match >= recentCommits.overdue ?? 0
-        }
+        return replica.configuration.inSync(leader: identity.node) { keepsUp($0, replica) }
     }
 
     /// The same, or nil on a replica that does not lead and cannot know.

@@ -25,4 +25,16 @@ extension Partition {
         recentCommits.overdue = isMissed ? due : nil
         if isMissed { announcedRest = nil }
     }
+
+    /// Whether a member answers this leader, and lacks nothing that is overdue.
+    func keepsUp(_ node: NodeID, _ replica: Replica) -> Bool {
+        guard let progress = replica.progress(of: node) else { return false }
+        return progress.isActive && progress.match >= recentCommits.overdue ?? 0
+    }
+
+    /// How many voters are in sync, this leader included.
+    func inSyncCount(_ replica: Replica) -> Int {
+        guard recentCommits.overdue != nil else { return replica.answeringVoters }
+        return replica.configuration.voters.count { $0 == replica.nodeID || keepsUp($0, replica) }
+    }
 }

@@ -176,7 +176,7 @@ extension Partition {
     /// Why no batch is taken now, however good it is; nil if one is.
     private func refusal(_ acknowledgement: Acknowledgement, _ replica: Replica) -> KafkaError? {
         if !replica.takesClientRecords { return .kafkaStorageError }
-        guard case .copied(let count) = acknowledgement, replica.answeringVoters < count else {
+        guard case .copied(let count) = acknowledgement, inSyncCount(replica) < count else {
             return nil
         }
         return .notEnoughReplicas

@@ -34,6 +34,30 @@ import Testing
         #expect(partition.inSyncNodes.count == 3 && manual.broker.lookAtPartitions().isWell)
     }
 
+    @Test func `a batch is not appended while too few copies are in sync`() throws {
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        func produce() throws -> [Int16] {
+            let client = try manual.connect()
+            manual.receive(TestClient.frame(.produce, 9, request), on: client)
+            manual.settle()
+            leader.agree(followers[0], .appendResponse)
+            return try manual.produced(on: client).flatMap(\.responses)
+                .flatMap(\.partitionResponses).map(\.errorCode)
+        }
+        #expect(try produce() == [0])
+        for _ in 0..<4 { partition.lookAtFollowers() }
+        partition.copiesMin = 3
+        #expect(try produce() == [KafkaError.notEnoughReplicas.rawValue])
+        #expect(partition.highWatermark == 1)
+        partition.copiesMin = 2
+        #expect(try produce() == [0])
+        // When the third copy has caught up, a batch is appended and waits for it.
+        leader.agree(followers[1], .appendResponse)
+        partition.copiesMin = 3
+        #expect(try produce().isEmpty)
+        #expect(partition.highWatermark == 3)
+    }
+
     @Test func `a batch that comes again before its commit waits for as many copies`() throws {
         partition.copiesMin = 3
 
