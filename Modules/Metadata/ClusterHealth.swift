@@ -247,10 +247,12 @@ extension ClusterMetadata {
             let copiesMin = configs(of: topic).minInsyncReplicas
             for info in topic.partitions {
                 let wanted = info.reassignment?.original.count ?? info.replicas.count
+                // A copy that is being filled does not stand in for one that is lost or away.
+                let isOneAway = info.replicas.contains { !$0.joins && !isAt($0) }
                 health.add(
                     ClusterHealth.Partition(
                         hasLeader: info.canHaveLeader { isAt($0) },
-                        lacksCopies: info.replicas.count { isAt($0) } < wanted,
+                        lacksCopies: isOneAway || info.replicas.count { isAt($0) } < wanted,
                         refusesAcksAll: copiesMin > wanted
                     )
                 )

@@ -227,6 +227,21 @@ import Testing
         #expect(cluster.metadata.health.withoutLeader == 1)
     }
 
+    @Test func `a partition lacks a copy until that on a new disk is filled`() throws {
+        var cluster = Cluster.withBrokers(3)
+        let info = try cluster.createTopic("orders", 1, [[1, 2, 3]]).partitions[0]
+        let group = info.group
+        cluster.apply(.registerBroker(registration(3, session: 2, directory: 99)))
+        let lost = ReplicaReference(group: group, node: info.replicas[2].node)
+        cluster.apply(.replaceReplicas([lost]))
+        let move = try #require(cluster.metadata.partition(group)?.info.reassignment)
+        #expect(cluster.metadata.health.underReplicated == 1)
+        cluster.apply(
+            .membersChanged(GroupMembers(group: group, version: move.version, voters: move.target))
+        )
+        #expect(cluster.metadata.health.underReplicated == 0)
+    }
+
     @Test func `copies that are coming do not stand in for those that are lost`() throws {
         var cluster = Cluster.withBrokers(2)
         let topic = try cluster.createTopic("single", 1, [[1]])
