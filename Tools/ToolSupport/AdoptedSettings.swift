@@ -23,6 +23,27 @@ extension ClusterClient {
         }.sorted()
     }
 
+    /// Switches off for a copy what would change or refuse the times of its records.
+    ///
+    /// A topic takes such settings from its cluster, whatever the original has.
+    ///
+    /// - Parameter own: what is configured for the topic itself; that stays.
+    /// - Returns: what was set; nothing if the topic's settings cannot be read.
+    public func keepTimes(
+        in topic: String,
+        own: [String: String] = [:]
+    ) async throws(KafkaClientError) -> [(name: String, value: String)] {
+        var changes: [(name: String, value: String)] = []
+        for config in (try? await configs(ofTopic: topic)) ?? []
+        where config.name.hasPrefix("message.timestamp.") && own[config.name] == nil {
+            let harmless = config.name == "message.timestamp.type" ? "CreateTime" : "\(Int64.max)"
+            if config.value != harmless { changes.append((config.name, harmless)) }
+        }
+        guard !changes.isEmpty else { return [] }
+        if let error = try await alter(topics: [topic], set: changes).first?.error { throw error }
+        return changes
+    }
+
     /// Creates a topic, with fewer copies only if the cluster refuses as many as it should have.
     ///
     /// A cluster does not list the brokers that are away, but may give them copies. So only its

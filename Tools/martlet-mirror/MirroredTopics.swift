@@ -203,7 +203,45 @@ struct MirroredTopics {
                 )
             }
             let left = try await reset(earlier.filter { settings[$0.key] == nil }, of: topic.name)
+            if settled[key] != settings,
+                let here = try? await target.ownConfigs(ofTopics: [topic.name])[topic.name]
+            {
+                try await keepRecordsUnchanged(in: topic.name, own: here)
+            }
             settled[key] = settings.merging(left) { own, _ in own }
+        }
+    }
+
+    /// Deals with the settings here by which a copied record would differ from its original.
+    ///
+    /// Such a record is not recognised after a stop either, and is copied again. What a person has
+    /// set for the topic stays: its producers may need it already.
+    private func keepRecordsUnchanged(
+        in topic: String,
+        own: [String: String]
+    ) async throws(KafkaClientError) {
+        for setting in ClusterClient.settingsToSetLater(among: own) {
+            Terminal.say(
+                """
+                martlet mirror: warning: '\(topic)' has \(setting) here, so records may be \
+                changed, refused or copied twice. Reset it until the mirror has ended
+                """
+            )
+        }
+        do throws(KafkaClientError) {
+            for (name, value) in try await target.keepTimes(in: topic, own: own) {
+                Terminal.say(
+                    """
+                    martlet mirror: '\(topic)' gets \(name)=\(value) here, so that records keep \
+                    their times: reset it when the mirror has ended
+                    """
+                )
+            }
+        } catch {
+            guard !error.isPassing else { throw error }
+            Terminal.say(
+                "martlet mirror: warning: records of '\(topic)' may not keep their times: \(error)"
+            )
         }
     }
 

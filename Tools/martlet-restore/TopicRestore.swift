@@ -48,9 +48,10 @@ final class TopicRestore: Sendable {
 
     /// Creates the topic and writes everything.
     func perform(replicationFactor: Int16?) async throws {
-        let lifted = try liftedSettings()
+        var lifted = try liftedSettings()
         let late = try await create(replicationFactor, lifted)
         do {
+            lifted += try await client.keepTimes(in: name)
             try await writeRecords(expired: 0..<oldestKept())
         } catch {
             Terminal.say(
