@@ -10,8 +10,19 @@ extension ClusterTests {
             try await TestCluster.run("settings-from", shape) { [shape] old in
                 try await TestCluster.run("settings-to", shape) { new in
                     try await Self.keepTimes(from: old, to: new)
+                    try await Self.loseRetention(from: old, to: new)
                 }
             }
+        }
+
+        private static func loseRetention(from old: TestCluster, to new: TestCluster) async throws {
+            try await old.succeed("topic", "create short --partitions 1 --config retention.ms=1000")
+            let mirror = "short --exit --from \(old.bootstrap)"
+            let first = try await new.attempt("mirror", mirror)
+            #expect(first.isSuccess && !first.errors.contains("but not there"), "\(first.report)")
+            try await old.succeed("topic", "alter short --reset retention.ms")
+            let second = try await new.attempt("mirror", mirror)
+            #expect(second.errors.contains("retention.ms=1000 here, but not"), "\(second.report)")
         }
 
         private static func keepTimes(from old: TestCluster, to new: TestCluster) async throws {

@@ -207,6 +207,7 @@ struct MirroredTopics {
                 let here = try? await target.ownConfigs(ofTopics: [topic.name])[topic.name]
             {
                 try await keepRecordsUnchanged(in: topic.name, own: here)
+                Self.warnOfDeletions(in: topic.name, by: here.filter { settings[$0.key] == nil })
             }
             settled[key] = settings.merging(left) { own, _ in own }
         }
@@ -241,6 +242,23 @@ struct MirroredTopics {
             guard !error.isPassing else { throw error }
             Terminal.say(
                 "martlet mirror: warning: records of '\(topic)' may not keep their times: \(error)"
+            )
+        }
+    }
+
+    /// Names the settings that only the copy has, if they delete records.
+    ///
+    /// The original may have lost them while no mirror ran. They are not reset, since a person may
+    /// just as well have set them here.
+    private static func warnOfDeletions(in topic: String, by extra: [String: String]) {
+        for name in ["cleanup.policy", "retention.bytes", "retention.ms"] {
+            guard let value = extra[name], value != "-1" else { continue }
+            Terminal.say(
+                """
+                martlet mirror: warning: '\(topic)' has \(name)=\(value) here, but not there, so \
+                the copy may lose records. To take it back: martlet topic alter \(topic) --reset \
+                \(name)
+                """
             )
         }
     }
