@@ -107,7 +107,8 @@ struct Consume: ToolCommand {
                     exits: exit
                 ).run()
             }
-            let known = try await client.describe(topic: topic).partitions.map(\.id)
+            let described = try await client.describe(topic: topic)
+            let known = described.partitions.map(\.id)
             for wanted in partition where !known.contains(wanted) {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: wanted)
             }
@@ -129,6 +130,8 @@ struct Consume: ToolCommand {
             guard !printing.isDone else { return }
             var options = ConsumerOptions()
             options.isCommittedOnly = !uncommitted
+            // With the offsets of a deleted topic, the first records of a new one would be skipped.
+            options.topicIDs = [topic: described.id]
             let consumer = await Consumer(client, from: starts, options: options) {
                 printing.take($0)
             }
