@@ -43,6 +43,7 @@ extension ClusterTests {
                 let unread = try await cluster.attempt("produce", "orders < /")
                 #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
                 try await Self.listToFullDisk(cluster)
+                try await Self.produceLargeBatch(cluster)
                 try await Self.produceWithoutAnswers(cluster)
                 try await Self.failBackup(cluster)
                 try await Self.restoreOldRecords(cluster)
@@ -59,6 +60,16 @@ extension ClusterTests {
                 let full = try await cluster.attempt("topic", "\(arguments) > /dev/full")
                 #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
             }
+        }
+
+        /// Short lines are refused because they go together.
+        private static func produceLargeBatch(_ cluster: TestCluster) async throws {
+            let settings = "--partitions 1 --config max.message.bytes=2000"
+            try await cluster.succeed("topic", "create tight \(settings)")
+            let lines = String(repeating: "\(String(repeating: "x", count: 100))\n", count: 500)
+            let refused = try await cluster.attempt("produce", "tight", input: lines)
+            #expect(refused.errors.contains("--batch-size"), "\(refused.report)")
+            try await cluster.succeed("produce", "tight --batch-size 1000", input: lines)
         }
 
         /// The tool does not end while its records still wait to be sent, or to be read.

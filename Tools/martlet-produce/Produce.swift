@@ -201,10 +201,13 @@ private final class Losses: Sendable {
         guard let first = state.first else { return }
         let lines = state.lines.sorted().map(String.init).joined(separator: ", ")
         let more = state.count > state.lines.count ? ", ..." : ""
-        let advice =
+        var advice =
             state.mayExist
             ? "Some of them may have been written all the same: look before sending them again."
             : "None of them was written: send these lines again once the cause is gone."
+        if case .refused(.messageTooLarge, _) = first, state.count > 1 {
+            advice += " The limit counts for a whole batch: a smaller --batch-size may help."
+        }
         throw ToolFailure(
             first.isUnreachable ? .unreachable : .refused,
             "\(Words.count(state.count, "record")) of \(Words.grouped(total)) not written "
