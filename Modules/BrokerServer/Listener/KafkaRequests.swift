@@ -3,8 +3,9 @@ import Model
 
 /// What the client listener answers: this list is complete, nothing registers itself elsewhere.
 enum KafkaRequests {
-    /// For a request that is not divided and may name all topics of a broker: each can take 300
-    /// bytes. The limit of its elements keeps its turn short.
+    /// For a request that is not divided and may name all topics of a broker.
+    ///
+    /// Each topic can take 300 bytes. The limit of its elements keeps its turn short.
     private static let allTopicsBytesMax = 2 << 20
 
     /// Every API, in the order of its key.
