@@ -110,6 +110,18 @@ extension QuorumDescription {
         return isAtRisk ? voters.filter { !$0.isActive }.map(\.id) : []
     }
 
+    /// The controllers that are away or lack an entry, if nothing could be committed without this
+    /// one; else none.
+    ///
+    /// A controller whose disk hangs or is full still answers the leader, but stores nothing.
+    public func behind(_ entry: Int64, withoutController id: Int32) -> [Int32] {
+        var storing = self
+        for place in controllers.indices where controllers[place].end < entry {
+            storing.controllers[place].isActive = false
+        }
+        return storing.missing(withoutController: id)
+    }
+
     /// The voters that take no new connections, if a quorum would need them without this one.
     ///
     /// An election needs new connections. A follower that takes none itself is not held back: a

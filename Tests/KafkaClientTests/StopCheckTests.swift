@@ -121,6 +121,20 @@ import Testing
         #expect(quorum.missing(withoutController: 1) == [])
     }
 
+    @Test func `a controller that answers and stores nothing does not help`() {
+        let controllers = [1, 2, 3].map {
+            ControllerDescription(id: $0, isVoter: true, isActive: true, end: 9)
+        }
+        var quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: controllers)
+        func hindrances(_ entry: Int64) -> [[Int32]] {
+            [1, 2, 3].map { quorum.behind(entry, withoutController: $0) }
+        }
+        #expect(hindrances(9) == [[], [], []])
+        quorum.controllers[1].end = 8
+        #expect(hindrances(9) == [[2], [], [2]])
+        #expect(hindrances(8) == [[], [], []])
+    }
+
     @Test func `a controller whose certificate is refused does not help in an election`() {
         let controllers = [1, 2, 3].map {
             ControllerDescription(id: $0, isVoter: true, isActive: true, end: 9)

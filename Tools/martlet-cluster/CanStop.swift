@@ -31,7 +31,16 @@ struct CanStop: ToolCommand {
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
             if controller {
-                try judge(try await client.describeControllers())
+                var quorum = try await client.describeControllers()
+                let entry = quorum.committed
+                if !quorum.behind(entry, withoutController: id).isEmpty,
+                    quorum.missing(withoutController: id).isEmpty
+                {
+                    // A sound controller, too, lacks the newest entry for a moment.
+                    try await Task.sleep(for: .seconds(1))
+                    quorum = try await client.describeControllers()
+                }
+                try judge(quorum, needing: entry)
             } else {
                 try await judge(try await client.wholeSurvey(), client)
             }
@@ -121,7 +130,7 @@ struct CanStop: ToolCommand {
         throw ExitCode(ToolStatus.refused.rawValue)
     }
 
-    private func judge(_ quorum: QuorumDescription) throws {
+    private func judge(_ quorum: QuorumDescription, needing entry: Int64) throws {
         guard let known = quorum.controllers.first(where: { $0.id == id }) else {
             throw ToolFailure(.usage, "there is no controller \(id)")
         }
@@ -130,6 +139,14 @@ struct CanStop: ToolCommand {
             print(
                 "no: the controllers would lose their quorum with controller \(id) "
                     + "(away: \(Words.list(missing)))"
+            )
+            throw ExitCode(ToolStatus.refused.rawValue)
+        }
+        let behind = quorum.behind(entry, withoutController: id)
+        guard behind.isEmpty else {
+            print(
+                "no: the controllers could store no changes without controller \(id) "
+                    + "(away or behind: \(Words.list(behind)); see martlet cluster doctor)"
             )
             throw ExitCode(ToolStatus.refused.rawValue)
         }
