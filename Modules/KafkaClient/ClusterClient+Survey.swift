@@ -161,6 +161,7 @@ extension ClusterClient {
             DaemonTrouble(what: $0.what, advice: $0.advice)
         }
         condition.lacksControllers = response.lacksControllers
+        condition.hasHangingWrites = response.hasHangingWrites
         condition.isPartial = response.isPartial
         condition.brokersWithoutListener = response.brokersWithoutListener
         return condition

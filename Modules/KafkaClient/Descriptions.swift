@@ -33,6 +33,8 @@ public struct BrokerCondition: Equatable, Sendable {
     public var troubles: [DaemonTrouble] = []
     /// Whether it has no controller leader that answers it.
     public var lacksControllers = false
+    /// Whether a write to one of its disks hangs.
+    public var hasHangingWrites = false
     /// Whether it hides how it is, or some topics, because the client has no right to see them.
     public var isPartial = false
     /// The brokers that are online, and that it leaves out since they lack the client's listener.

@@ -14,15 +14,18 @@ extension ClusterDescription {
     ///
     /// Partitions without a missing copy hold nobody up, nor do those of one copy or those that
     /// have no quorum already. A copy on a broker with a full disk does not help: it may be in
-    /// sync, but takes no further records.
+    /// sync, but takes no further records. The same holds while the writes of a broker hang.
     ///
     /// Not every copy need have a vote: after a recovery and during a move, fewer than half of them
     /// may be the quorum. So a partition that has a leader needs its last two copies in sync.
     public func partitionsAtRisk(withoutBroker broker: Int32) -> [QuorumAtRisk] {
         let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
+        let hanging = brokers.filter { $0.condition?.hasHangingWrites == true }.map(\.id)
         return topics.flatMap { topic in
             topic.partitions.compactMap { partition -> QuorumAtRisk? in
-                let live = partition.inSync.filter { !partition.offline.contains($0) }
+                let live = partition.inSync.filter {
+                    !partition.offline.contains($0) && !hanging.contains($0)
+                }
                 // A copy that lags is not in sync, but its vote may be what keeps the leader.
                 let running = partition.replicas.filter { !partition.offline.contains($0) }
                 let roomy = live.filter { !full.contains($0) }

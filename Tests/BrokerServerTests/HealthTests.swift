@@ -347,6 +347,23 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `tools are told that the writes of a broker hang`() async throws {
+        let broker = try await TestBroker.start()
+        try await eventually {
+            try await broker.reference.run { broker in
+                broker.shard.shared.limits.troubles.note(.hangingWrites(directory: "/data"))
+                broker.lookAtPartitions()
+            }
+            return try await broker.client().call(
+                .describeCluster,
+                0,
+                DescribeClusterRequest(),
+                DescribeClusterResponse.self
+            ).hasHangingWrites
+        }
+        try await broker.stop()
+    }
+
     @Test func `a trouble counts for a minute after it was last seen`() {
         let (troubles, start) = (Troubles(), NIODeadline.uptimeNanoseconds(1))
         troubles.note(.delayedMessages, at: start)

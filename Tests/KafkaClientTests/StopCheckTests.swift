@@ -102,6 +102,16 @@ import Testing
         #expect(cluster.partitionsAtRisk(withoutBroker: 3).isEmpty)
     }
 
+    @Test func `a copy on a broker whose writes hang does not help, though it is in sync`() {
+        var cluster = self.cluster([([1, 2, 3], [1, 2, 3])])
+        var hanging = BrokerDescription(id: 3, address: Address(host: "h", port: 1))
+        hanging.condition = BrokerCondition(diskState: 0, damagedCopies: 0)
+        hanging.condition?.hasHangingWrites = true
+        cluster.brokers = [hanging]
+        #expect(cluster.partitionsAtRisk(withoutBroker: 2).map(\.missing) == [[3]])
+        #expect(cluster.partitionsAtRisk(withoutBroker: 3).isEmpty)
+    }
+
     @Test func `five copies bear that one is missing, and not that two are`() {
         #expect(!atRisk([1, 2, 3, 4, 5], [1, 2, 3, 4], without: 1))
         #expect(atRisk([1, 2, 3, 4, 5], [1, 2, 3], without: 1))

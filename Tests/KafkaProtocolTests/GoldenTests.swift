@@ -200,7 +200,7 @@ private struct GoldenCheck {
         "DescribeClusterResponse.brokersWithoutListener", "DescribeClusterResponse.daemons",
         "DescribeChangesResponse.dropped", "ElectLeadersRequest.firstOffset",
         "DescribeClusterResponse.troubles", "DescribeClusterResponse.lacksControllers",
-        "DescribeQuorumResponse.troubles",
+        "DescribeClusterResponse.hasHangingWrites", "DescribeQuorumResponse.troubles",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
     ]
 

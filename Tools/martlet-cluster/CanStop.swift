@@ -12,10 +12,10 @@ struct CanStop: ToolCommand {
             Ends with 0 if it may, and with 1 if partitions, or the controllers, would lose the \
             quorum that they have because another one is away or behind, or if partitions have \
             lost it already and need this broker to get it back; these are named. A broker with \
-            a full disk or an expired peer certificate does not count for a quorum. The answer \
-            is also no for a broker that the cluster hears and this tool does not. A daemon \
-            that is asked to stop waits (stop_wait_ms) while there is a quorum to be kept. For \
-            restarts one after the other:
+            a full disk, writes that hang or an expired peer certificate does not count for a \
+            quorum. The answer is also no for a broker that the cluster hears and this tool \
+            does not. A daemon that is asked to stop waits (stop_wait_ms) while there is a \
+            quorum to be kept. For restarts one after the other:
             until martlet cluster can-stop 2; do sleep 1; done
             """
     )

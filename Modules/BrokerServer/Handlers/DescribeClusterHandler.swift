@@ -92,6 +92,7 @@ enum DescribeClusterHandler {
         }
         response.waitingDeadLetters = waitingDeadLetters(broker, request.access)
         response.lacksControllers = (broker.controllers?.standing ?? .led) != .led
+        response.hasHangingWrites = broker.troubles.contains { $0.kind == .hangingWrites }
         response.troubles = broker.troubles.filter { trouble in
             trouble.topic.map { request.access.sees(.topic($0)) } ?? true
         }.map { trouble in

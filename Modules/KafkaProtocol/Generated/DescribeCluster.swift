@@ -111,6 +111,8 @@ public struct DescribeClusterResponse: KafkaMessage {
     public var troubles: [Trouble] = []
     /// `lacksControllers`, in all versions.
     public var lacksControllers: Bool = false
+    /// `hasHangingWrites`, in all versions.
+    public var hasHangingWrites: Bool = false
 
     /// All fields at their defaults.
     public init() {}
@@ -169,6 +171,9 @@ public struct DescribeClusterResponse: KafkaMessage {
                 case 10021:
                     lacksControllers = try field.reader.readBool()
                     try field.reader.expectEnd()
+                case 10022:
+                    hasHangingWrites = try field.reader.readBool()
+                    try field.reader.expectEnd()
                 default: break
                 }
             }
@@ -190,7 +195,7 @@ public struct DescribeClusterResponse: KafkaMessage {
         writer.writeInteger(clusterAuthorizedOperations)
         if flexible {
             // A tag whose value is the default is not written: old clients mis-skip tags.
-            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1) + (troubles == [] ? 0 : 1) + (lacksControllers == false ? 0 : 1)
+            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1) + (troubles == [] ? 0 : 1) + (lacksControllers == false ? 0 : 1) + (hasHangingWrites == false ? 0 : 1)
             writer.writeUnsignedVarint(count)
             if diskState != 0 {
                 writer.writeTaggedField(10000) {
@@ -262,6 +267,12 @@ public struct DescribeClusterResponse: KafkaMessage {
                 writer.writeTaggedField(10021) {
                     (body: inout KafkaWriter) in
                     body.writeBool(lacksControllers)
+                }
+            }
+            if hasHangingWrites != false {
+                writer.writeTaggedField(10022) {
+                    (body: inout KafkaWriter) in
+                    body.writeBool(hasHangingWrites)
                 }
             }
         }
