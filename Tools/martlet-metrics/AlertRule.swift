@@ -174,7 +174,9 @@ struct AlertRule {
             name: "DataDamaged",
             severity: .warning,
             patience: "0m",
-            expression: "increase(\(MetricName.scrubFindings.text){result=\"damaged\"}[1h]) > 0",
+            // What a consumer's read finds is repaired at once, and the scrubber never sees it.
+            expression: "increase(\(MetricName.scrubFindings.text){result=\"damaged\"}[1h]) > 0 "
+                + "or ignoring (result) increase(\(MetricName.raftEntriesRepaired.text)[1h]) > 0",
             summary: "The disk of {{ $labels.instance }} gave back other data than were written",
             advice: "Other copies repair it. Replace the disk if it happens again."
         ),

@@ -21,6 +21,8 @@ CERTIFICATE = f'martlet_certificate_expiry_seconds{{{PLACE},certificate="peer"}}
 LETTERS = f'martlet_share_records_total{{{PLACE},event="dead_letter_failed"}}'
 TROUBLE = f'martlet_troubles{{{PLACE},kind="groups"}}'
 CLOCK = f"martlet_clock_timestamp_seconds{{{PLACE}}}"
+FOUND = f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}'
+REPAIRED = f"martlet_raft_entries_repaired_total{{{PLACE}}}"
 DAY = 86400
 
 
@@ -67,15 +69,19 @@ STATES = {
     "DiskNearlyFull": ("10m", {f"martlet_disk_state{{{PLACE}}}": "1x60"}),
     "DiskFillsUp": ("5h", {f"martlet_disk_free_bytes{{{PLACE}}}": "1000000-1000x600"}),
     "DiskSlow": ("20m", {syncs("0.5"): "0+10x60", syncs("1"): "0+60x60", syncs("+Inf"): "0+60x60"}),
-    "DataDamaged": (
-        "20m",
-        {f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "0x10 1x60"},
-    ),
+    "DataDamaged": ("20m", {FOUND: "0x10 1x60"}),
     "DeadLettersWait": ("20m", {LETTERS: "0+60x60"}),
     "CertificateExpiresSoon": ("15m", {CERTIFICATE: f"{29 * DAY}-60x60"}),
     "CertificateExpiresToday": ("15m", {CERTIFICATE: "300-60x60"}),
     "ProduceFails": ("20m", {requests("ok"): "0+60x60", requests("error"): "0+60x60"}),
 }
+
+# Further states in which an alert fires, and only once.
+MORE_STATES = [
+    ("NoControllerLeads", ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})),
+    ("DataDamaged", ("20m", {FOUND: "0x70", REPAIRED: "0x10 1x60"})),
+    ("DataDamaged", ("20m", {FOUND: "0x10 1x60", REPAIRED: "0x10 1x60"})),
+]
 
 # Nothing is wrong: no alert fires.
 HEALTHY = {
@@ -87,7 +93,8 @@ HEALTHY = {
     f'martlet_brokers{{{PLACE},state="online"}}': "3x60",
     f"martlet_disk_state{{{PLACE}}}": "0x60",
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
-    f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "1x60",
+    FOUND: "1x60",
+    REPAIRED: "1x60",
     LETTERS: "3x60",
     TROUBLE: "0x60",
     CLOCK: "2+60x60",
@@ -119,8 +126,7 @@ def judge_rules(alerts):
     if set(alerts) != set(STATES):
         sys.exit(f"alerts without a state here, or the reverse: {set(alerts) ^ set(STATES)}")
     tests = [state(HEALTHY, "1h", 'ALERTS{alertstate="firing"}', [])]
-    none_runs = ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})
-    for name, (when, series) in [*STATES.items(), ("NoControllerLeads", none_runs)]:
+    for name, (when, series) in [*STATES.items(), *MORE_STATES]:
         question = f'count(ALERTS{{alertname="Martlet{name}",alertstate="firing"}})'
         tests.append(state(series, when, question, [{"value": 1}]))
     # JSON is YAML.
