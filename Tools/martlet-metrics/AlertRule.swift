@@ -101,6 +101,16 @@ struct AlertRule {
             advice: "martlet cluster doctor says what to do."
         ),
         AlertRule(
+            name: "SeriesMissing",
+            severity: .info,
+            patience: "30m",
+            expression: "rate(\(MetricName.seriesDropped.text)[10m]) > 0",
+            summary: "{{ $labels.instance }} leaves series out: the lag of groups may be "
+                + "too low or missing",
+            advice: "A metric has at most \(MetricsRegistry.seriesMax) series on each broker. "
+                + "martlet group describe shows the whole lag; delete groups that nobody needs."
+        ),
+        AlertRule(
             name: "VersionsDiffer",
             severity: .info,
             patience: "1d",

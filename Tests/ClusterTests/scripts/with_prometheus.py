@@ -23,6 +23,7 @@ TROUBLE = f'martlet_troubles{{{PLACE},kind="groups"}}'
 CLOCK = f"martlet_clock_timestamp_seconds{{{PLACE}}}"
 FOUND = f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}'
 REPAIRED = f"martlet_raft_entries_repaired_total{{{PLACE}}}"
+DROPPED = f"martlet_metric_series_dropped_total{{{PLACE}}}"
 DAY = 86400
 
 
@@ -61,6 +62,7 @@ STATES = {
         {f'martlet_partition_transaction_hanging_seconds{{{PLACE},topic="t",partition="0"}}':
             "960+60x60"},
     ),
+    "SeriesMissing": ("45m", {DROPPED: "0+4x60"}),
     "VersionsDiffer": ("25h", {build("a", "1"): "1x1600", build("b", "2"): "1x1600"}),
     "DaemonAway": ("20m", {build("a", "1"): "1x10 stale"}),
     "BrokerNeedsAttention": ("10m", {TROUBLE: "1x60"}),
@@ -96,6 +98,7 @@ HEALTHY = {
     FOUND: "1x60",
     REPAIRED: "1x60",
     LETTERS: "3x60",
+    DROPPED: "3x60",
     TROUBLE: "0x60",
     CLOCK: "2+60x60",
     CERTIFICATE: f"{31 * DAY}-60x60",
