@@ -10,6 +10,7 @@ public struct ControllerMetrics: Sendable {
     let reassignments: GaugeMetric
     let underReplicated: GaugeMetric
     let withoutLeader: GaugeMetric
+    let hangingWrites: GaugeMetric
     let reconcilerPending: GaugeMetric
     let pushes: CounterMetric
     let pushesFailed: CounterMetric
@@ -23,6 +24,7 @@ public struct ControllerMetrics: Sendable {
         reassignments = registry.gauge(.partitionsReassigning)
         underReplicated = registry.gauge(.partitionsUnderReplicated)
         withoutLeader = registry.gauge(.partitionsWithoutLeader)
+        hangingWrites = registry.gauge(.troubles, ["kind": "hanging_writes"])
         reconcilerPending = registry.gauge(.reconcilerPending)
         pushes = registry.counter(.metadataPushes, ["result": "ok"])
         pushesFailed = registry.counter(.metadataPushes, ["result": "error"])
@@ -37,9 +39,11 @@ public struct ControllerMetrics: Sendable {
         reassignments.set(metadata.reassignmentCount)
     }
 
-    /// Updates the numbers of partitions in the cluster that lack a leader or copies.
+    /// Updates the numbers of partitions in the cluster that lack a leader or copies, and whether
+    /// the writes of this controller hang.
     public func show(_ health: ClusterHealth) {
         underReplicated.set(health.underReplicated)
         withoutLeader.set(health.withoutLeader)
+        hangingWrites.set(health.hasHangingDisk ? 1 : 0)
     }
 }
