@@ -195,8 +195,9 @@ struct AlertRule {
             severity: .warning,
             patience: "10m",
             expression: "rate(\(MetricName.shareRecords.text)"
-                + "{event=\"dead_letter_failed\"}[5m]) > 0",
-            summary: "{{ $labels.instance }} cannot write the dead letters of a share group",
+                + "{event=\"dead_letter_failed\"}[5m]) > 0 "
+                + "or \(MetricName.delayedMessages.text){state=\"dead\"} > 0",
+            summary: "{{ $labels.instance }} cannot write dead letters",
             advice: "journalctl -u brokerd there says why. Create the topic if it is missing."
         ),
         AlertRule(

@@ -24,6 +24,7 @@ CLOCK = f"martlet_clock_timestamp_seconds{{{PLACE}}}"
 FOUND = f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}'
 REPAIRED = f"martlet_raft_entries_repaired_total{{{PLACE}}}"
 DROPPED = f"martlet_metric_series_dropped_total{{{PLACE}}}"
+DEAD = f'martlet_delayed_messages{{{PLACE},state="dead"}}'
 DAY = 86400
 
 
@@ -83,6 +84,7 @@ MORE_STATES = [
     ("NoControllerLeads", ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})),
     ("DataDamaged", ("20m", {FOUND: "0x70", REPAIRED: "0x10 1x60"})),
     ("DataDamaged", ("20m", {FOUND: "0x10 1x60", REPAIRED: "0x10 1x60"})),
+    ("DeadLettersWait", ("20m", {DEAD: "1x60"})),
 ]
 
 # Nothing is wrong: no alert fires.
@@ -98,6 +100,7 @@ HEALTHY = {
     FOUND: "1x60",
     REPAIRED: "1x60",
     LETTERS: "3x60",
+    DEAD: "0x58 1 1",
     DROPPED: "3x60",
     TROUBLE: "0x60",
     CLOCK: "2+60x60",
