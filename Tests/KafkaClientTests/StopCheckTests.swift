@@ -102,6 +102,16 @@ import Testing
         #expect(cluster.partitionsAtRisk(withoutBroker: 3).isEmpty)
     }
 
+    @Test func `a copy on a broker whose writes hang does not help, though it is in sync`() {
+        var cluster = self.cluster([([1, 2, 3], [1, 2, 3])])
+        var hanging = BrokerDescription(id: 3, address: Address(host: "h", port: 1))
+        hanging.condition = BrokerCondition(diskState: 0, damagedCopies: 0)
+        hanging.condition?.hasHangingWrites = true
+        cluster.brokers = [hanging]
+        #expect(cluster.partitionsAtRisk(withoutBroker: 2).map(\.missing) == [[3]])
+        #expect(cluster.partitionsAtRisk(withoutBroker: 3).isEmpty)
+    }
+
     @Test func `five copies bear that one is missing, and not that two are`() {
         #expect(!atRisk([1, 2, 3, 4, 5], [1, 2, 3, 4], without: 1))
         #expect(atRisk([1, 2, 3, 4, 5], [1, 2, 3], without: 1))
@@ -119,6 +129,20 @@ import Testing
         #expect(quorum.missing(withoutController: 4) == [])
         quorum.controllers[1].isActive = true
         #expect(quorum.missing(withoutController: 1) == [])
+    }
+
+    @Test func `a controller that answers and stores nothing does not help`() {
+        let controllers = [1, 2, 3].map {
+            ControllerDescription(id: $0, isVoter: true, isActive: true, end: 9)
+        }
+        var quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: controllers)
+        func hindrances(_ entry: Int64) -> [[Int32]] {
+            [1, 2, 3].map { quorum.behind(entry, withoutController: $0) }
+        }
+        #expect(hindrances(9) == [[], [], []])
+        quorum.controllers[1].end = 8
+        #expect(hindrances(9) == [[2], [], [2]])
+        #expect(hindrances(8) == [[], [], []])
     }
 
     @Test func `a controller whose certificate is refused does not help in an election`() {

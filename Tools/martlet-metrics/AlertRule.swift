@@ -101,6 +101,16 @@ struct AlertRule {
             advice: "martlet cluster doctor says what to do."
         ),
         AlertRule(
+            name: "SeriesMissing",
+            severity: .info,
+            patience: "30m",
+            expression: "rate(\(MetricName.seriesDropped.text)[10m]) > 0",
+            summary: "{{ $labels.instance }} leaves series out: the lag of groups may be "
+                + "too low or missing",
+            advice: "A metric has at most \(MetricsRegistry.seriesMax) series on each broker. "
+                + "martlet group describe shows the whole lag; delete groups that nobody needs."
+        ),
+        AlertRule(
             name: "VersionsDiffer",
             severity: .info,
             patience: "1d",
@@ -174,7 +184,9 @@ struct AlertRule {
             name: "DataDamaged",
             severity: .warning,
             patience: "0m",
-            expression: "increase(\(MetricName.scrubFindings.text){result=\"damaged\"}[1h]) > 0",
+            // What a consumer's read finds is repaired at once, and the scrubber never sees it.
+            expression: "increase(\(MetricName.scrubFindings.text){result=\"damaged\"}[1h]) > 0 "
+                + "or ignoring (result) increase(\(MetricName.raftEntriesRepaired.text)[1h]) > 0",
             summary: "The disk of {{ $labels.instance }} gave back other data than were written",
             advice: "Other copies repair it. Replace the disk if it happens again."
         ),
@@ -183,8 +195,9 @@ struct AlertRule {
             severity: .warning,
             patience: "10m",
             expression: "rate(\(MetricName.shareRecords.text)"
-                + "{event=\"dead_letter_failed\"}[5m]) > 0",
-            summary: "{{ $labels.instance }} cannot write the dead letters of a share group",
+                + "{event=\"dead_letter_failed\"}[5m]) > 0 "
+                + "or \(MetricName.delayedMessages.text){state=\"dead\"} > 0",
+            summary: "{{ $labels.instance }} cannot write dead letters",
             advice: "journalctl -u brokerd there says why. Create the topic if it is missing."
         ),
         AlertRule(

@@ -21,6 +21,10 @@ CERTIFICATE = f'martlet_certificate_expiry_seconds{{{PLACE},certificate="peer"}}
 LETTERS = f'martlet_share_records_total{{{PLACE},event="dead_letter_failed"}}'
 TROUBLE = f'martlet_troubles{{{PLACE},kind="groups"}}'
 CLOCK = f"martlet_clock_timestamp_seconds{{{PLACE}}}"
+FOUND = f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}'
+REPAIRED = f"martlet_raft_entries_repaired_total{{{PLACE}}}"
+DROPPED = f"martlet_metric_series_dropped_total{{{PLACE}}}"
+DEAD = f'martlet_delayed_messages{{{PLACE},state="dead"}}'
 DAY = 86400
 
 
@@ -59,6 +63,7 @@ STATES = {
         {f'martlet_partition_transaction_hanging_seconds{{{PLACE},topic="t",partition="0"}}':
             "960+60x60"},
     ),
+    "SeriesMissing": ("45m", {DROPPED: "0+4x60"}),
     "VersionsDiffer": ("25h", {build("a", "1"): "1x1600", build("b", "2"): "1x1600"}),
     "DaemonAway": ("20m", {build("a", "1"): "1x10 stale"}),
     "BrokerNeedsAttention": ("10m", {TROUBLE: "1x60"}),
@@ -67,15 +72,20 @@ STATES = {
     "DiskNearlyFull": ("10m", {f"martlet_disk_state{{{PLACE}}}": "1x60"}),
     "DiskFillsUp": ("5h", {f"martlet_disk_free_bytes{{{PLACE}}}": "1000000-1000x600"}),
     "DiskSlow": ("20m", {syncs("0.5"): "0+10x60", syncs("1"): "0+60x60", syncs("+Inf"): "0+60x60"}),
-    "DataDamaged": (
-        "20m",
-        {f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "0x10 1x60"},
-    ),
+    "DataDamaged": ("20m", {FOUND: "0x10 1x60"}),
     "DeadLettersWait": ("20m", {LETTERS: "0+60x60"}),
     "CertificateExpiresSoon": ("15m", {CERTIFICATE: f"{29 * DAY}-60x60"}),
     "CertificateExpiresToday": ("15m", {CERTIFICATE: "300-60x60"}),
     "ProduceFails": ("20m", {requests("ok"): "0+60x60", requests("error"): "0+60x60"}),
 }
+
+# Further states in which an alert fires, and only once.
+MORE_STATES = [
+    ("NoControllerLeads", ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})),
+    ("DataDamaged", ("20m", {FOUND: "0x70", REPAIRED: "0x10 1x60"})),
+    ("DataDamaged", ("20m", {FOUND: "0x10 1x60", REPAIRED: "0x10 1x60"})),
+    ("DeadLettersWait", ("20m", {DEAD: "1x60"})),
+]
 
 # Nothing is wrong: no alert fires.
 HEALTHY = {
@@ -87,8 +97,11 @@ HEALTHY = {
     f'martlet_brokers{{{PLACE},state="online"}}': "3x60",
     f"martlet_disk_state{{{PLACE}}}": "0x60",
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
-    f'martlet_scrub_findings_total{{{PLACE},result="damaged"}}': "1x60",
+    FOUND: "1x60",
+    REPAIRED: "1x60",
     LETTERS: "3x60",
+    DEAD: "0x58 1 1",
+    DROPPED: "3x60",
     TROUBLE: "0x60",
     CLOCK: "2+60x60",
     CERTIFICATE: f"{31 * DAY}-60x60",
@@ -119,8 +132,7 @@ def judge_rules(alerts):
     if set(alerts) != set(STATES):
         sys.exit(f"alerts without a state here, or the reverse: {set(alerts) ^ set(STATES)}")
     tests = [state(HEALTHY, "1h", 'ALERTS{alertstate="firing"}', [])]
-    none_runs = ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})
-    for name, (when, series) in [*STATES.items(), ("NoControllerLeads", none_runs)]:
+    for name, (when, series) in [*STATES.items(), *MORE_STATES]:
         question = f'count(ALERTS{{alertname="Martlet{name}",alertstate="firing"}})'
         tests.append(state(series, when, question, [{"value": 1}]))
     # JSON is YAML.
