@@ -30,7 +30,7 @@ struct ShareWish: Sendable {
     let isExact: Bool
 }
 
-/// The offsets of a record batch that was read.
+/// The offsets of a record batch that was read, or of a part of it.
 struct ShareBatch: Equatable, Sendable {
     let first: Int64
     let last: Int64

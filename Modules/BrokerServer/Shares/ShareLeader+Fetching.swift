@@ -89,8 +89,12 @@ extension ShareLeader {
     ) {
         let batches = bytes.recordBatches
         let offsets = describe(batches.map(\.header), rules)
+        var room = wish.isExact ? ShareBatch.openedBytesMax : 0
+        let parts = zip(offsets, batches).flatMap {
+            $0.withoutGaps($1.header, $1.bytes, room: &room)
+        }
         let step = table.groups[wish.group]?.acquire(
-            offsets,
+            parts,
             from: offset,
             for: wish,
             until: service.makeUnheardEnd(),

@@ -1,0 +1,47 @@
+import Compression
+import Model
+import NIOCore
+import RecordBatch
+
+// A member that asks for an exact number of records could else get nothing but empty offsets.
+// Java's client then waits for the rest of its poll before it asks for the next few.
+extension ShareBatch {
+    /// So many bytes of records are looked at for one fetch: that happens on the event loop.
+    static let openedBytesMax = 1 << 20
+
+    /// The parts of the batch that have records, and its end if that has none.
+    ///
+    /// A batch that is too large or cannot be read stays whole: members tell of its gaps.
+    ///
+    /// - Parameters:
+    ///   - bytes: the whole batch.
+    ///   - room: how many bytes may still be decompressed.
+    func withoutGaps(_ header: RecordBatchHeader, _ bytes: ByteBuffer, room: inout Int)
+        -> [ShareBatch]
+    {
+        guard !isSkipped, header.recordCount <= header.lastOffsetDelta, room > 0 else {
+            return [self]
+        }
+        let plain = bytes.withUnsafeReadableBytes { [room] bytes in
+            let packed = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
+            return try? CompressionCodec.records(packed, of: header, limit: room)
+        }
+        room -= plain?.count ?? room
+        return (try? plain?.withUnsafeBytes { try parts(of: $0, header) }) ?? [self]
+    }
+
+    private func parts(
+        of records: UnsafeRawBufferPointer,
+        _ header: RecordBatchHeader
+    ) throws -> [ShareBatch] {
+        var (walk, parts) = (RecordWalk(records, of: header), [ShareBatch]())
+        while let step = try walk.next() {
+            let offset = first + Int64(step.offsetDelta)
+            let begin = parts.last?.last == offset - 1 ? parts.removeLast().first : offset
+            parts.append(ShareBatch(first: begin, last: offset))
+        }
+        guard let end = parts.last?.last else { return [self] }
+        if end < last { parts.append(ShareBatch(first: end + 1, last: last, isSkipped: true)) }
+        return parts
+    }
+}
