@@ -104,23 +104,19 @@ import Testing
                 },
                 "exceeds its limit"
             )
-        case .electLeaders:
-            refused(
-                api,
-                with(ElectLeadersRequest()) {
-                    $0.topicPartitions = [
-                        with(ElectLeadersRequest.TopicPartitions()) {
-                            $0.partitions = Array(0..<Int32(count))
-                        }
-                    ]
-                },
-                "request with more than 20000 elements"
-            )
+        case .electLeaders: ofElections(api)
         case .addPartitionsToTxn, .describeLogDirs, .describeShareGroupOffsets,
             .alterShareGroupOffsets, .deleteShareGroupOffsets:
             refused(api, WideRequestTests.request(api, names), "request with more than 20000")
         default: .short
         }
+    }
+
+    private static func ofElections(_ api: ApiKey) -> Outcome {
+        var (request, topic) = (ElectLeadersRequest(), ElectLeadersRequest.TopicPartitions())
+        topic.partitions = Array(0..<Int32(count))
+        request.topicPartitions = [topic]
+        return refused(api, request, "request with more than 20000 elements")
     }
 
     private static func ofRules(_ api: ApiKey) -> Outcome {
