@@ -14,7 +14,8 @@ struct ReadOnlyQueue {
     /// How many reads may wait before those of peers are dropped.
     static let waitingMax = 4_096
 
-    private var waiting: [Read] = []
+    /// A slice: answers confirm reads one by one, and an array would move all others each time.
+    private var waiting: ArraySlice<Read> = []
     private var confirmed: UInt64 = 0
     private var acknowledged: [(id: NodeID, position: UInt64)] = []
 
@@ -48,6 +49,8 @@ struct ReadOnlyQueue {
         let count = Int(min(position - confirmed, UInt64(waiting.count)))
         let reads = Array(waiting.prefix(count))
         waiting.removeFirst(count)
+        // An empty slice would keep the memory of all that it has held.
+        if waiting.isEmpty { waiting = [] }
         confirmed += UInt64(count)
         return reads
     }

@@ -59,6 +59,24 @@ import Testing
         #expect(solo.node.reads.position == nil)
     }
 
+    // If each answer moved the reads behind its own, this would take many minutes.
+    @Test(.timeLimit(.minutes(1))) func `very many reads are confirmed one by one`() {
+        let voters = JointConfig(incoming: MajorityConfig([1] as [NodeID]))
+        let total: UInt64 = 200_000
+        var queue = ReadOnlyQueue()
+        for number in 1...total {
+            queue.add(Message(type: .readIndex, context: number), index: 1)
+        }
+        var inOrder: UInt64 = 0
+        for number in 1...total where !Task.isCancelled {
+            queue.acknowledge(1, position: number)
+            let reads = queue.advance(voters)
+            if reads.count == 1, reads[0].request.context == number { inOrder += 1 }
+        }
+        #expect(inOrder == total)
+        #expect(queue.position == nil)
+    }
+
     // What comes late, or twice, must not confirm a read that a deposed leader took meanwhile.
     @Test func `repeated requests and late answers confirm no other read`() throws {
         let cluster = TestCluster(3) { $0.makePlain() }
