@@ -17,6 +17,9 @@ struct Consume: ToolCommand {
             printed when it has ended. --exit does not wait for that: it stops where the open \
             transaction begins, and says so. --uncommitted prints all records at once.
 
+            Partitions that are added to the topic later are not read: start the command again. \
+            That does not hold for --share.
+
             --from -N begins N offsets before the end of each partition. With transactions, \
             compaction or delays not every offset has a record, so fewer may be printed, or none.
 
