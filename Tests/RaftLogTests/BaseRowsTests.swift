@@ -16,7 +16,7 @@ import Testing
         }
     }
 
-    private static let rowCount = 10
+    static let rowCount = 10
 
     /// A log whose base has ``rowCount`` batches, and the file of their rows.
     private static func thinned(isAlone: Bool) throws -> (harness: Harness, rows: String) {
@@ -58,6 +58,21 @@ import Testing
                 #expect(try harness.readRecords() == left, comment)
             }
         }
+    }
+
+    @Test(arguments: [1, 70, rowCount * EntryRow.diskBytes])
+    func `rows that are cut off are made again`(bytes: Int) throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let records = try harness.readRecords()
+        try harness.close()
+        let rows = try #require(harness.files.contents(of: path))
+        harness.files.replaceContents(of: path, with: Array(rows.dropLast(bytes)))
+        let again = try Harness(harness.files)
+        #expect(try again.readRecords() == records)
+        try again.fillKeyed(segments: 2, from: 5, try #require(again.groups[1001]))
+        let left = CleaningTests.cleaned(try again.readRecords())
+        #expect(try again.clean() != nil)
+        #expect(try again.readRecords() == left)
     }
 
     @Test func `rows that the disk refuses to read are made again`() throws {

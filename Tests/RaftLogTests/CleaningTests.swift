@@ -365,7 +365,8 @@ import Testing
         _ = try harness.clean()
         let after = try harness.readRecords()
         for path in try Self.baseFiles(harness) {
-            for isCut in [true, false] {
+            // Rows that are cut off are made again: see `BaseRowsTests`.
+            for isCut in [true, false] where !isCut || path.hasSuffix("log") {
                 let copy = harness.files.copy()
                 if isCut {
                     let bytes = try #require(copy.contents(of: path))
