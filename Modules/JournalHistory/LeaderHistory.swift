@@ -6,7 +6,7 @@ public struct LeaderHistory: Sendable {
     public struct Leader: Equatable, Sendable {
         /// The number of the broker, or of the controller for the controllers' group.
         public let node: Int32
-        /// The term.
+        /// The term; 0 for an earlier leader whose own election is not in the journals.
         public let term: UInt64
         /// The entry with which the leader announced its term.
         public let entry: JournalEntry
@@ -41,6 +41,8 @@ public struct LeaderHistory: Sendable {
     public let group: UInt64?
     /// All changes in the journals, in order of terms; also the first leader.
     public let moves: [Move]
+    /// The entry with which the last of these leaders ended its term; nil if there is none.
+    public let end: JournalEntry?
     /// Members that other journals name, but that have no entries here.
     public let withoutJournal: [Int32]
 
@@ -60,12 +62,18 @@ public struct LeaderHistory: Sendable {
         let ordered = leaders.values.sorted { $0.term < $1.term }
         var moves: [Move] = []
         for (place, leader) in ordered.enumerated() {
-            let before = place > 0 ? ordered[place - 1] : nil
+            let known = place > 0 ? ordered[place - 1] : nil
+            let before = Self.leader(before: leader, known: known, nodes: nodes)
             let cause = MoveCause(from: before, to: leader, group: group ?? 0, nodes: nodes)
-            moves.append(cause.move)
+            moves.append(cause.moveWithoutJournal ?? cause.move)
         }
         self.group = group
         self.moves = moves
+        end = ordered.last.flatMap { last in
+            nodes.entries(of: last.node, last.entry.time...Int64.max).first {
+                $0.isEvent(.leaderLost) && $0.group == group && $0.time > last.entry.time
+            }
+        }
         var named: Set<Int32> = []
         for leader in ordered {
             if let former = leader.entry.number("MARTLET_FORMER_LEADER") {
@@ -82,16 +90,34 @@ public struct LeaderHistory: Sendable {
             of: .partition(topic: "", number: 0),
             in: entries.sorted { $0.time < $1.time }
         )
-        guard let node = nodes.node(of: elected),
-            let former = elected.number("MARTLET_FORMER_LEADER").flatMap({ Int32(exactly: $0) }),
-            let longAgo = JournalEntry(fields: ["__REALTIME_TIMESTAMP": "0"])
-        else { return nil }
+        guard let node = nodes.node(of: elected), let former = former(namedBy: elected) else {
+            return nil
+        }
         return MoveCause(
-            from: Leader(node: former, term: 0, entry: longAgo),
+            from: former,
             to: Leader(node: node, term: 1, entry: elected),
             group: elected.group ?? 0,
             nodes: nodes
         ).move.cause
+    }
+
+    /// Who led before a leader.
+    ///
+    /// - Parameter known: the one before it among those whose election is in the journals. Others
+    ///   may have led in between, and an election may be older than what was read.
+    private static func leader(before next: Leader, known: Leader?, nodes: NodeJournals) -> Leader?
+    {
+        guard let named = former(namedBy: next.entry), named.node != next.node else { return known }
+        guard let known else { return nodes.known.contains(named.node) ? named : nil }
+        return known.node == named.node || known.term + 1 == next.term ? known : named
+    }
+
+    /// The earlier leader that an election names; when its term began is not known.
+    private static func former(namedBy elected: JournalEntry) -> Leader? {
+        guard let node = elected.number("MARTLET_FORMER_LEADER").flatMap({ Int32(exactly: $0) }),
+            let longAgo = JournalEntry(fields: ["__REALTIME_TIMESTAMP": "0"])
+        else { return nil }
+        return Leader(node: node, term: 0, entry: longAgo)
     }
 
     private static func group(of subject: Subject, in entries: [JournalEntry]) -> UInt64? {

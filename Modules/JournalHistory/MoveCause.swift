@@ -16,6 +16,8 @@ struct MoveCause {
     private static let skew: Int64 = 1_000_000
     /// How much later an isolated leader may step down than the next one begins; 15 s.
     private static let lookAhead: Int64 = 15_000_000
+    /// How old a leader's last entry may be to stand for its end; 5 s.
+    private static let lastEntryAgeMax: Int64 = 5_000_000
 
     init(
         from: LeaderHistory.Leader?,
@@ -43,6 +45,18 @@ struct MoveCause {
             leaderless: end.flatMap { $0 <= to.entry.time ? to.entry.time - $0 : nil },
             cause: found.text,
             evidence: evidence
+        )
+    }
+
+    /// The change if the earlier leader's journal was not read; nil if it was.
+    var moveWithoutJournal: LeaderHistory.Move? {
+        guard let from, !nodes.known.contains(from.node) else { return nil }
+        return LeaderHistory.Move(
+            from: from,
+            to: to,
+            leaderless: nil,
+            cause: unread(from).text,
+            evidence: [to.entry]
         )
     }
 
@@ -111,7 +125,7 @@ struct MoveCause {
         return Finding(
             text: "the process of \(name(from)) ended, and its journal does not say why",
             evidence: [before].compactMap(\.self),
-            end: before?.time
+            end: before.flatMap(endTime(after:))
         )
     }
 
@@ -203,7 +217,7 @@ struct MoveCause {
         return Finding(
             text: "the machine of \(name(from)) went down without a reason, and was booted again",
             evidence: [before, after],
-            end: before.time
+            end: endTime(after: before)
         )
     }
 
@@ -230,6 +244,13 @@ struct MoveCause {
 
     private func unread(_ from: LeaderHistory.Leader) -> Finding {
         Finding(text: "the journal of \(name(from)), which would say why, is not among those read")
+    }
+
+    /// When a leader ended that did not log its end; nil if its last entry is too old to tell.
+    ///
+    /// A healthy daemon may log nothing for hours.
+    private func endTime(after last: JournalEntry) -> Int64? {
+        to.entry.time - last.time <= Self.lastEntryAgeMax ? last.time : nil
     }
 
     private func name(_ leader: LeaderHistory.Leader) -> String { "\(nodes.kind) \(leader.node)" }

@@ -251,6 +251,49 @@ private struct Journals {
         #expect(history.moves.first?.leaderless == nil)
     }
 
+    @Test(arguments: ["handover", "leader-gone", "leader-silent"])
+    func `a leader in between whose journal was not read is not passed over`(reason: String) throws
+    {
+        var journals = Journals()
+        journals.leads(1, 10, term: 3, "no-leader")
+        journals.loses(1, 20, term: 4, "handover")
+        journals.leads(1, 5_000, term: 5, reason, after: 2)
+        let move = try #require(journals.history().moves.last)
+        #expect(move.from?.node == 2)
+        #expect(move.leaderless == nil)
+        #expect(move.cause.hasPrefix("the journal of broker 2, which would say why, is not"))
+    }
+
+    @Test func `the end of a leader is explained whose election is older than the journals`() throws
+    {
+        var journals = Journals()
+        journals.manager(2, 99, "brokerd.service: Main process exited, code=killed, status=9/KILL")
+        journals.leads(3, 100, term: 4, "leader-gone", after: 2)
+        journals.broker(2, 105, "brokerd is ready", .daemonReady)
+        let move = try #require(journals.history().moves.last)
+        #expect(move.from?.node == 2)
+        #expect(move.cause == "broker 2 was killed (signal KILL)")
+        #expect(move.leaderless == 1_000_000)
+    }
+
+    @Test(arguments: [1, 2])
+    func `the time in which a leader logged nothing is no time without a leader`(boot: Int) throws {
+        let move = try second("leader-gone") {
+            ($0.boot[2], $0.process[2]) = (boot, 200)
+            $0.broker(2, 160, "brokerd is ready", .daemonReady)
+        }
+        #expect(move.leaderless == nil)
+    }
+
+    @Test func `the last known leader may have ended its term`() {
+        var journals = Journals()
+        journals.loses(1, 5, term: 2, "newer-term")
+        journals.leads(1, 10, term: 3, "no-leader")
+        #expect(journals.history().end == nil)
+        journals.loses(1, 20, term: 4, "handover")
+        #expect(journals.history().end == journals.entries.last)
+    }
+
     @Test func `a broker that came back leads again`() throws {
         var journals = Journals()
         journals.leads(2, 10, term: 3, "no-leader")

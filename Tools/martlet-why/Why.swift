@@ -107,12 +107,18 @@ struct Why: ToolCommand {
     private func tell(_ history: LeaderHistory, _ subject: LeaderHistory.Subject) {
         guard let newest = history.moves.last, let group = history.group else { return }
         let kind = subject == .controllers ? "controller" : "broker"
+        let start = JournalClock.full(newest.to.entry.time)
+        let span = history.end.map { "from \(start) until \(JournalClock.full($0.time))" }
         print(
             """
-            \(name(subject)) (Raft group \(group)): led by \(kind) \(newest.to.node) since \
-            \(JournalClock.full(newest.to.entry.time)), term \(newest.to.term)
+            \(name(subject)) (Raft group \(group)): led by \(kind) \(newest.to.node) \
+            \(span ?? "since \(start)"), term \(newest.to.term)
             """
         )
+        if let end = history.end {
+            print("  \(JournalClock.time(end.time)) \(printable(end.line))")
+            print("  these journals know no later leader; --host reads those of other machines")
+        }
         let shown = moves(history)
         if shown.count < history.moves.count {
             let more = history.moves.count - shown.count
