@@ -101,8 +101,9 @@ perl /tmp/garbage.pl 3000
 counted() { closed | cat - <(more) | awk '/^[0-9]/ { n += $1; next } { n++ } END { print n + 0 }'; }
 wait_for 45 '[ "$(counted)" = 3000 ]'
 eq "all of them are counted" "$(counted)" 3000
-[ "$(closed | wc -l)" -le 20 ]
-ok "in a few lines: $(closed | wc -l)" $?
+lines=$(closed | wc -l)
+[ "$lines" -le 20 ]
+ok "in a few lines: $lines" $?
 section "12000 clients of as many addresses"
 systemctl restart brokerd
 journalctl -q --rotate

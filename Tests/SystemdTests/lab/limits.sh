@@ -143,8 +143,9 @@ wait_for 20 'j -u brokerd -o cat | grep -q "more of this kind were not logged"'
 refused=$(j -u brokerd -o cat -g 'Refused the connection')
 has "the lines tell how many others were left out" "$refused" "more of this kind were not logged"
 seconds=$(($(date +%s) - ${began%.*}))
-[ "$(wc -l <<<"$refused")" -le $((5 * (seconds / 10 + 1))) ]
-ok "they are limited: $(wc -l <<<"$refused") in $seconds s" $?
+lines=$(wc -l <<<"$refused")
+[ "$lines" -le $((5 * (seconds / 10 + 1))) ]
+ok "they are limited: $lines in $seconds s" $?
 has "the controllers hear from it" "$(p StatusText controllerd)" "1 broker online"
 eq "at all times" "$(j -u controllerd MESSAGE_ID=89fec2d6d54d4f9dbd1ff805a2bab7a7 -o cat)" ""
 eq "the daemon is the same" "$(p NRestarts brokerd)/$(p ActiveState brokerd)" 0/active

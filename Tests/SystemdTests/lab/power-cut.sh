@@ -64,8 +64,9 @@ check() {
     eq "boot $cycle: controllerd and brokerd are up, without help" \
         "$(p ActiveState controllerd) $(p ActiveState brokerd)" "active active"
     eq "at the first try" "$(p NRestarts controllerd) $(p NRestarts brokerd)" "0 0"
+    verdict=$(tail -n 1 /out/fsck.log)
     [ "$(cat /out/fsck.status)" -le 1 ]
-    ok "the file system is whole: $(tail -n 1 /out/fsck.log)" $?
+    ok "the file system is whole: $verdict" $?
     check_partition 0
     check_partition 1
     check_topics

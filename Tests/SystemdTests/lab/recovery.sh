@@ -10,8 +10,10 @@ sed -i 's/^wal_file_bytes:.*/wal_file_bytes: 1GiB/; s/^wal_files:.*/wal_files: 2
 section "$(systemctl --version | head -1): a long log"
 t "controllerd and brokerd start" systemctl start controllerd brokerd
 t "a topic is made" martlet topic create orders --partitions 4 --replication-factor 1
-head -c 700000000 /dev/zero | tr '\0' x | fold -w 100000 >/tmp/lines
-timeout 200 kcat -P -b 127.0.0.1:9092 -t orders -X acks=all -l /tmp/lines
+head -c 700000000 /dev/zero | tr '\0' x | fold -w 50000 >/tmp/lines
+# Many bytes at once would go straight to their segments, and leave the write-ahead log short.
+timeout 200 kcat -P -b 127.0.0.1:9092 -t orders -X acks=all -X batch.num.messages=1 \
+    -X max.in.flight=1 -l /tmp/lines
 eq "700 MB are sent" "$?" 0
 sent=$(grep -c "" /tmp/lines)
 drop_in brokerd lab TimeoutStartSec=2s Restart=no
@@ -24,16 +26,25 @@ from=${EPOCHREALTIME/./}
 systemctl start brokerd &
 start=$!
 : >/tmp/statuses
-# A machine that gives it a quarter of the time: it is stopped for the rest.
+# A slow machine: in each round it runs for a moment, and is stopped for the rest. The first rounds
+# are so short that a fast machine takes long enough, too.
+round=0
 while kill -0 $start 2>/dev/null; do
     pid=$(p MainPID brokerd)
     if [ "$pid" != 0 ] && [ "$(p SubState brokerd)" = start ]; then
         kill -STOP "$pid"
-        sleep 0.3
+        for _ in 1 2 3; do
+            sleep 0.3
+            p StatusText brokerd >>/tmp/statuses
+            kill -CONT "$pid"
+            if ((round < 8)); then sleep 0.01; else sleep 0.1; fi
+            kill -STOP "$pid"
+        done
         kill -CONT "$pid"
+        round=$((round + 1))
+    else
+        sleep 0.01
     fi
-    p StatusText brokerd >>/tmp/statuses
-    sleep 0.1
 done
 wait $start
 eq "brokerd starts" "$?/$(p ActiveState brokerd)" 0/active
@@ -42,8 +53,9 @@ took=$(((${EPOCHREALTIME/./} - from) / 1000))
 ok "the start took $took ms, more than twice the time that it had" $?
 has "STATUS said how far the reading was" "$(sort -u /tmp/statuses)" \
     "MiB of the write-ahead log"
-[ "$(grep -c MiB <(sort -u /tmp/statuses))" -gt 3 ]
-ok "again and again: $(grep MiB /tmp/statuses | sort -u | wc -l) different lines" $?
+lines=$(grep -c MiB <(sort -u /tmp/statuses))
+[ "$lines" -gt 3 ]
+ok "again and again: $lines different lines" $?
 sed -n '/MiB/p' /tmp/statuses | uniq | sed -n '1p;$p' | sed 's/^/# /'
 no_drop_in brokerd lab
 eq "every message is there" "$(for n in 0 1 2 3; do
