@@ -6,8 +6,8 @@ extension LogDirectory {
     ///
     /// - Thread: meant for the start, before the loops run; everything recovered is in segments.
     /// - Parameters:
-    ///   - headersOnly: batches are cut to their first 61 bytes, which are only held against their
-    ///     rows; but for control batches, which are always whole.
+    ///   - headersOnly: batches are cut to their first 61 bytes, and the rest is read only where
+    ///     these are in doubt. Control batches are always whole.
     ///   - isOnlyCopy: whether a read that the disk refuses ends the start with `readRefused`.
     ///   - passes: whether to go on behind an entry that is damaged; by default `entryDamaged` is
     ///     thrown.

@@ -290,9 +290,9 @@ struct SegmentReader {
     /// Calls `body` with each entry of `from ... to` in order.
     ///
     /// - Parameters:
-    ///   - headersOnly: of a batch, give only the header (61 bytes), which is compared with its
-    ///     row, instead of the whole verified payload. A control batch is always given whole: what
-    ///     it says stands in its record.
+    ///   - headersOnly: of a batch, give only the header (61 bytes). The rest is read and verified
+    ///     only if ``ExpectedHeaders`` cannot tell that the header is right. A control batch is
+    ///     always given whole: what it says stands in its record.
     ///   - passes: whether to go on behind an entry that is damaged; if not, its error is thrown.
     ///   - marked: is called for entries whose header is right, but whose row says that the rest is
     ///     damaged.
@@ -305,11 +305,21 @@ struct SegmentReader {
         _ body: (EntryRow, [UInt8]) -> Void
     ) throws(RaftLogError) {
         var index = from
+        var expected = ExpectedHeaders()
+        // A note may name the checksum of the next batch, and nothing else repeats that.
+        var followsCommand = false
+        func give(_ row: EntryRow, _ bytes: [UInt8]) {
+            followsCommand = row.isCommand
+            guard headersOnly, row.isBatch, let header = RecordBatchHeader(bytes) else {
+                return body(row, bytes)
+            }
+            expected.advance(past: header)
+            let isControl = header.attributes.contains(.control)
+            body(row, isControl ? bytes : Array(bytes.prefix(BatchPayload.bytesMin)))
+        }
         while index <= to {
             if let entry = view.unwritten(at: index) {
-                let bytes = try payload(of: entry).copyBytes()
-                let isHeader = entry.row.isBatch && headersOnly && !Self.isControl(bytes)
-                body(entry.row, isHeader ? Array(bytes.prefix(BatchPayload.bytesMin)) : bytes)
+                give(entry.row, try payload(of: entry).copyBytes())
                 index = index + 1
                 continue
             }
@@ -321,16 +331,17 @@ struct SegmentReader {
             var window = ReadWindow(source: source(span, "log"))
             for row in rows {
                 do throws(RaftLogError) {
-                    var isHeader = row.isBatch && headersOnly && !row.flags.contains(.lost)
-                    var bytes = isHeader ? try header(of: row, &window) : []
-                    if !isHeader || Self.isControl(bytes) {
-                        bytes = try payload(of: row, in: span).copyBytes()
-                        isHeader = false
+                    let mayBeEnough =
+                        row.isBatch && headersOnly && !followsCommand && !row.flags.contains(.lost)
+                    let head = mayBeEnough ? try header(of: row, &window) : []
+                    guard let header = RecordBatchHeader(head), expected.contains(header) else {
+                        give(row, try payload(of: row, in: span).copyBytes())
+                        continue
                     }
-                    if isHeader, row.flags.contains(.damaged) {
+                    if row.flags.contains(.damaged) {
                         marked(try damagedBehindHeader(row, in: span))
                     }
-                    body(row, bytes)
+                    give(row, head)
                 } catch {
                     guard case .entryDamaged(let entry) = error, passes(row, entry) else {
                         throw error
@@ -339,11 +350,6 @@ struct SegmentReader {
             }
             index += UInt64(rows.count)
         }
-    }
-
-    /// Whether the bytes begin with the header of a control batch.
-    private static func isControl(_ bytes: [UInt8]) -> Bool {
-        RecordBatchHeader(bytes)?.attributes.contains(.control) ?? false
     }
 
     /// The damage of an entry whose row says that its payload is wrong, but whose header agrees

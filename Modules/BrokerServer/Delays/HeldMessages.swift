@@ -60,6 +60,9 @@ struct HeldMessages: Sendable {
     /// Whether the last note waits for its batch.
     var awaitsBatch: Bool { awaiting != nil }
 
+    /// The checksum of that batch.
+    var awaitedChecksum: UInt32? { awaiting?.note.batchChecksum }
+
     /// The oldest entry that the log must keep; nil if it needs none.
     var firstNeededEntry: LogIndex? { messages.oldestEntry ?? awaiting?.index }
 

@@ -232,6 +232,11 @@ extension Partition: StateMachine {
     public func lost(_ row: EntryRow) -> Bool {
         producers.lose(index: row.index.rawValue)
         highWatermark = row.nextOffset
+        if row.isBatch, !row.flags.contains(.lost) {
+            history.append(row)
+            // The messages that came with it are in the note before it, and are not lost.
+            delays?.takeBatch(row, checksum: delays?.held.awaitedChecksum)
+        }
         return true
     }
 
