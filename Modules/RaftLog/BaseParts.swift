@@ -45,15 +45,7 @@ struct BaseParts {
             let last = try last(of: first, before: next, countsBatches)
             let before = try place(before: first, last, view)
             if first == 1 { view.start = before }
-            // A segment gives it a number of its own, by which open files are known.
-            let segment = Segment(
-                before: before,
-                last: last,
-                directory: directory,
-                logBytes: try logBytes(of: first),
-                sideBytes: 0
-            )
-            view.spans.append(segment.span)
+            view.spans.append(try span(after: before, through: last))
         }
         guard let last = view.spans.last?.last else { preconditionFailure("there is a first one") }
         // If its row is damaged, it keeps its place up to the end.
@@ -70,8 +62,21 @@ struct BaseParts {
         return view
     }
 
+    /// The segment that begins behind a place.
+    func span(after before: LogPoint, through last: LogIndex) throws(RaftLogError) -> GroupView.Span
+    {
+        // A segment gives it a number of its own, by which open files are known.
+        Segment(
+            before: before,
+            last: last,
+            directory: directory,
+            logBytes: try logBytes(of: before.index + 1),
+            sideBytes: 0
+        ).span
+    }
+
     /// The size of the file that holds a segment's batches, which is as long as these.
-    private func logBytes(of first: LogIndex) throws(RaftLogError) -> UInt64 {
+    func logBytes(of first: LogIndex) throws(RaftLogError) -> UInt64 {
         let path = SegmentPath.of(directory, first, "log")
         return try readingGroup { () throws(DiskError) in try files.open(path, .read).size() }
     }
@@ -91,7 +96,7 @@ struct BaseParts {
         }
     }
 
-    private func reader(_ view: GroupView) -> SegmentReader {
+    func reader(_ view: GroupView) -> SegmentReader {
         SegmentReader(view: view, files: FileCache(files: files, countMax: 4))
     }
 

@@ -283,10 +283,7 @@ struct Recovery {
         do {
             let store = try believed(folded, path)
             store.referredSegments = Set(folded.entries.lazy.compactMap(\.segment))
-            if folded.state.hasBase {
-                let (start, identity) = (folded.state.start, folded.state.identity)
-                store.recovered(try LogBase.load(before: start, identity, in: path, files))
-            }
+            if folded.state.hasBase { store.recovered(try base(of: folded, in: path)) }
             var folded = folded
             try checkReferences(&folded.entries, in: path)
             if folded.entries.contains(where: { !$0.isWhole }) {

@@ -27,6 +27,11 @@ final class RecoveryProgress {
         move(count, total) { "wrote \($0) to segments" }
     }
 
+    /// So much more of a base was read to make its rows again.
+    func readBase(_ count: Int, of total: UInt64) {
+        move(count, total) { "read \($0) of compacted records whose index is missing" }
+    }
+
     /// Counts from zero again, for the next part of the work.
     func begin() { (bytes, said) = (0, 0) }
 

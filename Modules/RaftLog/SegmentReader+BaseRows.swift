@@ -13,10 +13,8 @@ extension SegmentReader {
         var (before, logEnd) = (gap.before, gap.logEnd)
         var rows: [EntryRow] = []
         while before.index < gap.last {
-            guard let batch = batch(at: logEnd, in: span), batch.hasRightChecksum,
-                var row = row(of: batch, after: before, below: gap.nextOffset)
+            guard let row = rowInBase(at: logEnd, after: before, below: gap.nextOffset, in: span)
             else { return nil }
-            row.position = logEnd
             rows.append(row)
             (before, logEnd) = (LogPoint(after: row), row.logEnd)
         }
@@ -35,9 +33,14 @@ extension SegmentReader {
         }
     }
 
-    /// The row of a batch, if that may lie between a place and an offset.
-    private func row(of batch: BatchPayload, after before: LogPoint, below end: Offset) -> EntryRow?
-    {
+    /// The row of a batch, if that is whole and may lie between a place and an offset.
+    func rowInBase(
+        at position: UInt64,
+        after before: LogPoint,
+        below end: Offset,
+        in span: GroupView.Span
+    ) -> EntryRow? {
+        guard let batch = batch(at: position, in: span), batch.hasRightChecksum else { return nil }
         guard before.nextOffset <= batch.baseOffset, batch.baseOffset < end else { return nil }
         let term = Term(UInt64(clamping: batch.leaderEpoch))
         var place = before
@@ -45,6 +48,8 @@ extension SegmentReader {
         let entry = Entry(term: term, index: before.index + 1, payload: Payload(batch))
         let placement = EntryPlacement(group: view.identity.group, entryBytesMax: .max)
         guard term >= before.term else { return nil }
-        return try? placement.loggedEntry(entry, after: place).row
+        var row = try? placement.loggedEntry(entry, after: place).row
+        row?.position = position
+        return row
     }
 }

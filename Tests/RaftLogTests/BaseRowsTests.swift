@@ -60,19 +60,37 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 70, rowCount * EntryRow.diskBytes])
-    func `rows that are cut off are made again`(bytes: Int) throws {
+    @Test(arguments: [1, 70, rowCount * EntryRow.diskBytes, Int.max, nil])
+    func `rows that are cut off or missing are written again`(bytes: Int?) throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         let records = try harness.readRecords()
         try harness.close()
         let rows = try #require(harness.files.contents(of: path))
-        harness.files.replaceContents(of: path, with: Array(rows.dropLast(bytes)))
+        if let bytes {
+            harness.files.replaceContents(of: path, with: Array(rows.dropLast(bytes)))
+        } else {
+            try harness.files.remove(path)
+        }
         let again = try Harness(harness.files)
+        #expect(again.files.contents(of: path)?.count == rows.count)
         #expect(try again.readRecords() == records)
         try again.fillKeyed(segments: 2, from: 5, try #require(again.groups[1001]))
         let left = CleaningTests.cleaned(try again.readRecords())
         #expect(try again.clean() != nil)
         #expect(try again.readRecords() == left)
+    }
+
+    @Test(arguments: [true, false])
+    func `missing rows stay missing if a batch is damaged, or others have them`(isAlone: Bool)
+        throws
+    {
+        let (harness, path) = try Self.thinned(isAlone: isAlone)
+        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
+        try harness.close()
+        try harness.files.remove(path)
+        if isAlone { #expect(harness.files.flipBit(of: batches, at: 70 * 8)) }
+        let again = try Harness(harness.files)
+        #expect(again.groups[1001]?.baseDamage != nil && again.files.contents(of: path) == nil)
     }
 
     @Test func `rows that the disk refuses to read are made again`() throws {

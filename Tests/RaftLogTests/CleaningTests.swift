@@ -365,8 +365,8 @@ import Testing
         _ = try harness.clean()
         let after = try harness.readRecords()
         for path in try Self.baseFiles(harness) {
-            // Rows that are cut off are made again: see `BaseRowsTests`.
-            for isCut in [true, false] where !isCut || path.hasSuffix("log") {
+            // Rows are made again: see `BaseRowsTests`.
+            for isCut in [true, false] where path.hasSuffix("log") {
                 let copy = harness.files.copy()
                 if isCut {
                     let bytes = try #require(copy.contents(of: path))
