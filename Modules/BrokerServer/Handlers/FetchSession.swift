@@ -175,6 +175,9 @@ final class FetchSession {
         counts.sessionPartitions.wrappingSubtract(forgotten.count, ordering: .relaxed)
     }
 
+    /// How many partitions each of its fetches looks at.
+    var partitionCount: Int { entries.count }
+
     /// What is wanted of each partition, in the order of the answer.
     var wanted: some Sequence<(Wanted, FetchedTopic)> {
         order.lazy.map { [entries] in (entries[$0].wanted, entries[$0].topic) }

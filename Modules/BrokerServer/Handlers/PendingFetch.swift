@@ -216,13 +216,24 @@ extension PendingFetch {
             )
         }
         let missing = max(1, limits.bytesMin - bytesFound)
-        let parked = ParkedFetch(items: waits, bytesMissing: missing) { self.wake() }
+        let parked = ParkedFetch(items: waits, bytesMissing: missing) { self.wakeInTurn() }
         self.parked = parked
         if let connection {
             connection.parkedFetch = self
             broker.metrics.fetchesWaiting.add(1)
         }
         broker.shard.purgatory.park(parked, wait: limits.deadline - .now())
+    }
+
+    /// One record, or the same deadline, may wake many wide fetches at once.
+    private func wakeInTurn() {
+        guard items.count >= WideTurns.partitionsMin else { return wake() }
+        let turns = broker.shard.wideTurns
+        if turns.runNow(wake) { return }
+        // `parked` keeps it alive until it is woken, hurried or given up.
+        turns.runLater(for: connection?.peer ?? "") { [weak self] in
+            if self?.parked != nil { self?.wake() }
+        }
     }
 
     private func wake() {

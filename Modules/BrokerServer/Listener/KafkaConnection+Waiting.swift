@@ -1,6 +1,7 @@
+import KafkaProtocol
 import NIOCore
 
-// Requests that have arrived, and wait for earlier ones or for memory.
+// Requests that have arrived, and wait for earlier ones, for memory or for their turn.
 extension KafkaConnection {
     /// Whether a frame may be dispatched now.
     ///
@@ -25,5 +26,44 @@ extension KafkaConnection {
     /// Whether a request waits until earlier ones are answered.
     private func waitsForEarlier(_ frame: ByteBuffer) -> Bool {
         changes.holdBack(frame) || (awaitsLongAnswer && hasLongAnswer(frame))
+    }
+}
+
+// MARK: Wide requests
+
+extension KafkaConnection {
+    /// How far a request is that ``WideTurns`` has made wait.
+    enum WideTurn { case awaited, granted }
+
+    /// Dispatches a frame, unless it is wide and has to wait: then the answer is false.
+    func dispatchInTurn(_ frame: ByteBuffer) -> Bool {
+        guard isWide(frame), wideTurn.take() != .granted else {
+            dispatch(frame)
+            return true
+        }
+        let turns = broker.shard.wideTurns
+        if turns.runNow({ dispatch(frame) }) { return true }
+        wideTurn = .awaited
+        turns.runLater(for: peer) { [weak self] in
+            guard let self, !isClosed else { return }
+            wideTurn = .granted
+            advance()
+            // Something else holds the request back by now. It gets a new turn afterwards.
+            if wideTurn == .granted { wideTurn = nil }
+        }
+        return false
+    }
+
+    private func isWide(_ frame: ByteBuffer) -> Bool {
+        var partitions: Int?
+        switch frame.getInteger(at: frame.readerIndex, as: Int16.self) {
+        case ApiKey.produce.rawValue: return false
+        case ApiKey.fetch.rawValue: partitions = fetchSession?.partitionCount
+        case ApiKey.shareFetch.rawValue:
+            partitions = broker.shard.shares.sessions[ObjectIdentifier(self)]?.places.count
+        default: break
+        }
+        return frame.readableBytes >= WideTurns.requestBytesMin
+            || partitions ?? 0 >= WideTurns.partitionsMin
     }
 }

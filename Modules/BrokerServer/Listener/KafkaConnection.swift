@@ -69,6 +69,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     var quota = ConnectionQuota()
     /// Whether `ConnectionWatch` lets it go on in a moment.
     var advancesLater = false
+    /// Whether `next` is a wide request that waits for its turn, or has it.
+    var wideTurn: WideTurn?
 
     // MARK: Memory, in bytes
 
@@ -165,7 +167,7 @@ extension KafkaConnection {
     private var mayDispatch: Bool {
         let answerBytes = readyBytes + unsentBytes
         return longSlot == nil && !quota.isMuted && requestBytes <= limits.inFlightBytesMax
-            && order.count < limits.requestsInFlightMax
+            && order.count < limits.requestsInFlightMax && wideTurn != .awaited
             && (answerBytes == 0
                 || answerBytes <= min(limits.answerBytesMax, broker.memory.shareMax(of: self)))
     }
@@ -213,11 +215,10 @@ extension KafkaConnection {
                     next = nil
                 }
                 guard let frame else { return false }
-                guard mayBegin(frame) else {
+                guard mayBegin(frame), dispatchInTurn(frame) else {
                     next = frame
                     return true
                 }
-                dispatch(frame)
                 let key: Int16? = frame.getInteger(at: frame.readerIndex)
                 goesOn = broker.watch.turns.goesOn(&turn, after: key, at: .now())
             } catch {

@@ -29,6 +29,8 @@ final class Shard {
     private(set) var table = PartitionTable()
     /// Fetches that wait for records.
     let purgatory: FetchPurgatory
+    /// Requests that name very many things, and wait for their turn.
+    private(set) lazy var wideTurns = WideTurns(eventLoop: eventLoop)
     /// The produce requests that are under way.
     private(set) lazy var produces = ProduceTable(self)
     /// Looks into the records that clients produce.

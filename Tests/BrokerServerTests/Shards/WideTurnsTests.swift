@@ -1,0 +1,72 @@
+import KafkaProtocol
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+@Suite struct WideTurnsTests {
+    /// Does work that takes 50 ms of the test's clock.
+    private static func useUp(_ turns: WideTurns, _ loop: EmbeddedEventLoop) {
+        let hasRun = turns.runNow { loop.advanceTime(by: .milliseconds(50)) }
+        #expect(hasRun)
+    }
+
+    private static func fetch(partitions: Int, wait: Int32 = 0) -> ByteBuffer {
+        var request = ServingTests.fetchRequest("t", 0, wait: wait)
+        let wanted = request.topics[0].partitions[0]
+        request.topics[0].partitions = Array(repeating: wanted, count: partitions)
+        return TestClient.frame(.fetch, 11, request)
+    }
+
+    @Test func `others get as much time as wide work took, and then addresses take turns`() {
+        let loop = EmbeddedEventLoop()
+        let turns = WideTurns(eventLoop: loop)
+        Self.useUp(turns, loop)
+        var done: [String] = []
+        for address in ["a", "a", "a", "b"] {
+            turns.runLater(for: address) { done.append(address) }
+        }
+        loop.advanceTime(by: .milliseconds(49))
+        _ = turns.runNow { done.append("out of turn") }
+        #expect(done.isEmpty)
+        loop.advanceTime(by: .milliseconds(1))
+        #expect(done == ["a", "b", "a", "a"])
+    }
+
+    @Test func `a wide fetch waits for its turn, and a narrow one does not`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let (wide, narrow, gone) = (
+            try manual.connect(), try manual.connect(), try manual.connect()
+        )
+        Self.useUp(manual.broker.shard.wideTurns, manual.loop)
+        for channel in [gone, wide] { manual.receive(Self.fetch(partitions: 1_000), on: channel) }
+        manual.receive(Self.fetch(partitions: 10), on: narrow)
+        gone.close(promise: nil)
+        manual.settle()
+        #expect(try manual.answers(on: narrow).readableBytes > 0)
+        #expect(try manual.answers(on: wide).readableBytes == 0)
+        manual.loop.advanceTime(by: .milliseconds(50))
+        #expect(try manual.answers(on: wide).readableBytes > 0)
+        #expect(manual.broker.memory.held == 0)
+    }
+
+    @Test func `wide fetches that one record wakes wait for their turns, too`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let (wide, gone) = (try manual.connect(), try manual.connect())
+        for channel in [gone, wide] {
+            manual.receive(Self.fetch(partitions: 1_000, wait: 600_000), on: channel)
+        }
+        Self.useUp(manual.broker.shard.wideTurns, manual.loop)
+        let produce = ServingTests.produceRequest("t", 0, testBatch(["x"]))
+        manual.receive(TestClient.frame(.produce, 9, produce), on: try manual.connect())
+        manual.settle()
+        #expect(try manual.answers(on: wide).readableBytes == 0)
+        gone.close(promise: nil)
+        manual.loop.advanceTime(by: .milliseconds(50))
+        #expect(try manual.answers(on: wide).readableBytes > 0)
+        #expect(manual.broker.memory.held == 0)
+    }
+}
