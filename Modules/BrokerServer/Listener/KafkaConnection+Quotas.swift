@@ -10,6 +10,8 @@ struct ConnectionQuota {
     fileprivate var share = QuotaShare()
     /// Whether a fetch has counted in `share` on this connection.
     fileprivate var hasFetched = false
+    /// Whether a produce has come on this connection while there were quotas.
+    fileprivate var hasProduced = false
     /// Since when the event loop works for this connection, if that is counted and it does.
     fileprivate var busySince: NIODeadline?
     /// Until then nothing is read: the client was over its quota.
@@ -23,6 +25,8 @@ struct ConnectionQuota {
 extension KafkaConnection {
     /// The longest wait for the time that requests took, as in Kafka.
     private static let timeWaitMax = TimeAmount.seconds(1)
+    /// The longest wait before the first produce of a connection.
+    private static let firstProduceWaitMax = TimeAmount.seconds(10)
 
     /// The buckets of a client of this connection; most have one client id all the time.
     fileprivate func share(of clientID: String) -> QuotaShare {
@@ -47,6 +51,24 @@ extension KafkaConnection {
         guard !broker.quotas.areNone, let bucket = share(of: clientID).fetch, !quota.hasFetched
         else { return false }
         return bucket.use(0, at: .now()) >= .milliseconds(1)
+    }
+
+    /// Makes the first produce of this connection wait if its client is over the quota.
+    ///
+    /// Otherwise a client could escape every wait with a new connection. The client cannot be told
+    /// of this wait, so it ends well before the usual timeout of a request.
+    func waitsForQuota(_ frame: ByteBuffer) -> Bool {
+        guard !broker.quotas.areNone, !quota.hasProduced,
+            frame.getInteger(at: frame.readerIndex) == ApiKey.produce.rawValue
+        else { return false }
+        quota.hasProduced = true
+        var reader = KafkaReader(request: frame)
+        let now = NIODeadline.now()
+        guard let header = try? RequestHeader(reading: &reader),
+            let wait = share(of: header.clientID ?? "").produce?.use(0, at: now), wait > .zero
+        else { return false }
+        mute(until: now + min(wait, Self.firstProduceWaitMax))
+        return true
     }
 
     /// The event loop begins to work for a request.

@@ -215,7 +215,7 @@ extension KafkaConnection {
                     next = nil
                 }
                 guard let frame else { return false }
-                guard mayBegin(frame), dispatchInTurn(frame) else {
+                guard mayBegin(frame), !waitsForQuota(frame), dispatchInTurn(frame) else {
                     next = frame
                     return true
                 }

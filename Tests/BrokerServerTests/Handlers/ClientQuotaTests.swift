@@ -137,6 +137,23 @@ struct ClientQuotaTests {
         #expect(try manual.answers(on: channel).readableBytes > 0)
     }
 
+    @Test func `who has produced too much waits on a new connection, too`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        manual.controller.commit(Self.limit(["producer_byte_rate": "1"]))
+        let produce = ServingTests.produceRequest("t", 0, testBatch(["x"]))
+        let channels = [try manual.connect(), try manual.connect()]
+        for channel in channels {
+            manual.receive(TestClient.frame(.produce, 9, produce), on: channel)
+            manual.settle()
+        }
+        #expect(manual.broker.shard.table.partition("t", 0)?.highWatermark == 1)
+        manual.controller.commit(Self.limit([:], removed: ["producer_byte_rate"]))
+        manual.loop.advanceTime(by: .seconds(1))
+        manual.settle()
+        #expect(try manual.produced(on: channels[1]).count == 1)
+    }
+
     @Test(arguments: [Int16(7), 12])
     func `a produce that is divided tells how long to wait`(version: Int16) async throws {
         let broker = try await TestBroker.start()
