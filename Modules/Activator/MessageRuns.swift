@@ -56,8 +56,12 @@ actor MessageRuns {
     private var runs: [UInt64: Run] = [:]
     private var nextPause: Duration
     private var isDraining = false
+    /// The error that the status shows, what stood there before, and for how many ticks more.
+    private var trouble: (text: String, before: String?, ticks: Int)?
 
     private static let pauseMax = Duration.seconds(60)
+    /// The consumer tells of an error every ten seconds while it lasts, and never of its end.
+    static let troubleTicks = 30
 
     init(
         _ settings: ActivatorSettings,
@@ -84,12 +88,28 @@ actor MessageRuns {
             }
         case .trouble(let error, let isLasting):
             LogLines.trouble(error, isLasting: isLasting, logger)
-            if isLasting { counts.change { $0.obstacle = error.description } }
+            if isLasting { show(error.description) }
         case .records(let messages): for message in messages { begin(message) }
         case .lost(let ticket):
             runs[ticket]?.isLost = true
             stop(ticket)
         }
+    }
+
+    private func show(_ text: String) {
+        var before = counts.now.obstacle
+        if let trouble, before == trouble.text { before = trouble.before }
+        trouble = (text, before, Self.troubleTicks)
+        counts.change { $0.obstacle = text }
+    }
+
+    /// Takes an error out of the status that has not come again; once a second.
+    func forgetOldTrouble() {
+        trouble?.ticks -= 1
+        guard let old = trouble, old.ticks == 0 else { return }
+        trouble = nil
+        guard counts.now.obstacle == old.text else { return }
+        counts.change { $0.obstacle = old.before }
     }
 
     /// Takes no more messages, and says how many are still being worked on.
@@ -224,7 +244,10 @@ extension MessageRuns {
     ) async {
         await withDiscardingTaskGroup { group in
             group.addTask { for await event in events { await self.take(event) } }
-            repeat { await tick() } while (try? await Task.sleep(for: .seconds(1))) != nil
+            repeat {
+                await tick()
+                await self.forgetOldTrouble()
+            } while (try? await Task.sleep(for: .seconds(1))) != nil
         }
     }
 }

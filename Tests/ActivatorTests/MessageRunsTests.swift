@@ -47,6 +47,20 @@ import Testing
         }
     }
 
+    @Test func `an error leaves the status when it has stopped coming`() async throws {
+        let runs = try start()
+        await runs.take(.assigned([]))
+        let before = counts.now.obstacle
+        let error = KafkaClientError.badAnswer(address: "a:1", reason: "cut")
+        for _ in 1...2 {
+            await runs.take(.trouble(error, isLasting: true))
+            for _ in 1..<MessageRuns.troubleTicks { await runs.forgetOldTrouble() }
+            #expect(counts.now.obstacle == error.description)
+        }
+        await runs.forgetOldTrouble()
+        #expect(counts.now.obstacle == before)
+    }
+
     @Test func `events and ticks are followed until their task is cancelled`() async throws {
         let runs = try start()
         let (events, input) = AsyncStream.makeStream(of: ShareEvent.self)
