@@ -10,6 +10,9 @@ extension ClassicGroup {
     ) -> [ClassicGroupAction] {
         if let error = refusal(of: request) {
             refuse(request, ticket, error)
+            if error == .groupMaxSizeReached {
+                actions.append(.noteTooLarge(members: members.count))
+            }
             // A rebalance makes the members name all their protocols, for this client's next try.
             if error == .coordinatorLoadInProgress, state == .stable { prepareRebalance(now) }
         } else if request.memberID.isEmpty {

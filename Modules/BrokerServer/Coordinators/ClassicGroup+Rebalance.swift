@@ -208,6 +208,7 @@ extension ClassicGroup {
             members[member].assignment = assignments[members[member].id] ?? []
         }
         guard members.reduce(0, { $0 + $1.storedByteCount }) <= settings.groupBytesMax else {
+            actions.append(.noteTooLarge(members: members.count))
             return resetAssignments(.unknownServerError, now)
         }
         store(.assignment(generation: generation), image: image)

@@ -72,6 +72,8 @@ enum ClassicGroupAction: Equatable, Sendable {
     case store(StoredClassicGroup, StoreID)
     /// Tell the journal of members that have missed a deadline.
     case noteRemoval([LateMember])
+    /// Tell the journal that a member or the assignments did not fit into the group.
+    case noteTooLarge(members: Int)
 }
 
 /// The number of a write that a group waits for.

@@ -135,6 +135,7 @@ final class ConsumerGroupCoordinator {
         }
         partition.lackedRoom = { BrokerLogLines.noRoom(forGroup: $1, in: $0, logger) }
         partition.removedLate = { BrokerLogLines.removed($0, fromGroup: $1, logger) }
+        partition.wasTooLarge = { BrokerLogLines.tooLarge($1, members: $2, $0.settings, logger) }
         partitions[number] = partition
         return partition
     }

@@ -29,6 +29,10 @@ final class OffsetsPartition {
     var removedLate: ([LateMember], _ group: String) -> Void = { _, _ in }
     /// When that may be called again.
     var nextRemovalNote = NIODeadline.distantPast
+    /// Called when a classic group has met one of its own limits; once a minute at most.
+    var wasTooLarge: (OffsetsPartition, _ group: String, _ members: Int) -> Void = { _, _, _ in }
+    /// When that may be called again.
+    var nextSizeNote = NIODeadline.distantPast
     /// What all groups hold together.
     var room = GroupRoom()
 
@@ -347,6 +351,7 @@ extension OffsetsPartition {
                     self?.stored(store, error, of: id)
                 }
             case .noteRemoval(let members): noteRemoval(of: members, from: id)
+            case .noteTooLarge(let members): noteTooLarge(id, members: members)
             }
         }
     }

@@ -11,6 +11,8 @@ struct ClassicGroupDriver {
     var joins: [WaitingRequestID: JoinAnswer] = [:]
     var syncs: [WaitingRequestID: SyncAnswer] = [:]
     var late: [LateMember] = []
+    /// How many members the group had, each time that it was too large.
+    var tooLarge: [Int] = []
     /// Writes that the group asked for and that were not answered.
     var stores: [(image: StoredClassicGroup, id: StoreID)] = []
     /// Whether writes succeed at once.
@@ -65,6 +67,7 @@ struct ClassicGroupDriver {
                 stores.append((image, id))
                 if storesAtOnce { answerStore(nil) }
             case .noteRemoval(let members): late += members
+            case .noteTooLarge(let members): tooLarge.append(members)
             }
         }
     }

@@ -75,6 +75,7 @@ struct ClassicGroupRefusalTests {
         let sync = driver.sync(first.id, [first.id: big])
         #expect(driver.syncs[sync]?.error == .unknownServerError)
         #expect(driver.stores.isEmpty)
+        #expect(driver.tooLarge == [0, 1])
     }
 
     /// The Java client offers two protocols by default, each with all names of its topics.
