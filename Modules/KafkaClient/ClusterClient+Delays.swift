@@ -26,6 +26,8 @@ public struct DelayedMessage: Equatable, Sendable {
     public var name: String?
     /// The first 256 bytes of its key; nil without one.
     public var key: [UInt8]?
+    /// Whether the broker could not read it, so that its key is not known.
+    public var isUnreadable = false
 }
 
 /// Some of the messages that a partition holds back, and how many there are.
@@ -72,7 +74,8 @@ extension ClusterClient {
                     due: one.dueTime,
                     size: Int(one.size),
                     name: one.name,
-                    key: one.key.map { Array($0.readableBytesView) }
+                    key: one.key.map { Array($0.readableBytesView) },
+                    isUnreadable: one.isUnreadable
                 )
             },
             hasMore: response.hasMore

@@ -202,6 +202,7 @@ private struct GoldenCheck {
         "DescribeClusterResponse.troubles", "DescribeClusterResponse.lacksControllers",
         "DescribeClusterResponse.hasHangingWrites", "DescribeQuorumResponse.troubles",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
+        "ListDelayedMessagesResponse.messages.isUnreadable",
     ]
 
     /// Fields that Kafka has in this version and our message has not.

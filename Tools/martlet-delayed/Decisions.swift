@@ -48,14 +48,25 @@ struct Cancel: ToolCommand {
     func perform() async throws {
         guard !all || yes || Terminal.confirm("Drop all messages that wait in \(topic.topic)?")
         else { throw ToolFailure(.refused, "nothing was cancelled") }
-        let count = try await cluster.withClient("martlet-delayed") { client in
-            var count = 0
+        let (count, unread) = try await cluster.withClient("martlet-delayed") { client in
+            var (count, unread) = (0, 0)
             for name in try await client.partitions(of: topic) {
-                count += try await ids.isEmpty ? cancelListed(name, client) : cancel(name, client)
+                if ids.isEmpty {
+                    count += try await cancelListed(name, client, unread: &unread)
+                } else {
+                    count += try await cancel(name, client)
+                }
             }
-            return count
+            return (count, unread)
         }
         print("cancelled \(Words.count(count, "message"))")
+        guard unread == 0 else {
+            throw ToolFailure(
+                .refused,
+                "\(Words.count(unread, "message")) could not be read, and may have this key",
+                advice: "Try again, or cancel by id: martlet delayed list \(topic.topic)"
+            )
+        }
         guard count >= Set(ids).count else {
             throw ToolFailure(.refused, "not all of these messages were still waiting")
         }
@@ -70,10 +81,14 @@ struct Cancel: ToolCommand {
         return count
     }
 
-    private func cancelListed(_ name: PartitionName, _ client: ClusterClient) async throws -> Int {
+    /// - Parameter unread: counts the messages that stay because their keys are not known.
+    private func cancelListed(_ name: PartitionName, _ client: ClusterClient, unread: inout Int)
+        async throws -> Int
+    {
         var (count, after) = (0, Int64(0))
         while true {
             let page = try await client.delayedMessages(of: name, after: after)
+            if !all { unread += page.messages.count(where: \.isUnreadable) }
             let wanted = page.messages.filter { all || $0.key == key.map { Array($0.utf8) } }
             if !wanted.isEmpty {
                 count += try await client.cancelDelayed(wanted.map(\.id), in: name)

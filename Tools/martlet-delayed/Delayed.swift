@@ -65,11 +65,13 @@ struct List: ToolCommand {
         let bytes: Int
         let name: String?
         let key: String?
+        let isUnreadable: Bool
 
         init(_ message: DelayedMessage, in name: PartitionName) {
             (partition, id, state) = (name.partition, message.id, message.state.rawValue)
             (dueMs, bytes, self.name) = (message.due, message.size, message.name)
             key = message.key.map { String(decoding: $0, as: UTF8.self) }
+            isUnreadable = message.isUnreadable
         }
 
         /// The start of the key; a table escapes what a terminal would obey.
@@ -96,7 +98,7 @@ struct List: ToolCommand {
             table.add([
                 "\(row.partition)", "\(row.id)", row.state,
                 row.state == "delayed" ? JournalClock.full(row.dueMs &* 1_000) : "-",
-                "\(row.bytes)", row.name ?? "-", row.shownKey,
+                "\(row.bytes)", row.name ?? "-", row.isUnreadable ? "(unreadable)" : row.shownKey,
             ])
         }
         if !listing.messages.isEmpty { print(table.text, terminator: "") }

@@ -165,7 +165,10 @@ enum DelayHandlers {
             Dictionary(found.map { ($0.message.id, Label($0.record)) }) { first, _ in first }
         } completion: { labels, _ in
             for place in messages.indices {
-                guard let label = labels?[messages[place].id] else { continue }
+                guard let label = labels?[messages[place].id] else {
+                    response.messages[place].isUnreadable = true
+                    continue
+                }
                 response.messages[place].key = label.key
                 // Memory has the name of a half message only until it is decided.
                 if messages[place].kind == .dead { response.messages[place].name = label.name }

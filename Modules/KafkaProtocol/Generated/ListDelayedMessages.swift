@@ -103,6 +103,8 @@ public struct ListDelayedMessagesResponse: KafkaMessage {
         public var name: String? = nil
         /// `key`, in all versions.
         public var key: ByteBuffer? = nil
+        /// `isUnreadable`, in all versions.
+        public var isUnreadable: Bool = false
 
         /// All fields at their defaults.
         public init() {}
@@ -116,7 +118,18 @@ public struct ListDelayedMessagesResponse: KafkaMessage {
             size = try reader.readInteger(as: Int32.self)
             name = try reader.readNullableString(flexible: flexible)
             key = try reader.readNullableBytes(flexible: flexible)
-            if flexible { try reader.skipTaggedFields() }
+            if flexible {
+                let count = try reader.readTagCount()
+                for _ in 0..<count {
+                    var field = try reader.readTaggedField()
+                    switch field.tag {
+                    case 10000:
+                        isUnreadable = try field.reader.readBool()
+                        try field.reader.expectEnd()
+                    default: break
+                    }
+                }
+            }
         }
 
         /// Writes the fields of a version; the version must be in range.
@@ -128,7 +141,17 @@ public struct ListDelayedMessagesResponse: KafkaMessage {
             writer.writeInteger(size)
             writer.writeNullableString(name, flexible: flexible)
             writer.writeNullableBytes(key, flexible: flexible)
-            if flexible { writer.writeUnsignedVarint(0) }
+            if flexible {
+                // A tag whose value is the default is not written: old clients mis-skip tags.
+                let count: UInt32 = (isUnreadable == false ? 0 : 1)
+                writer.writeUnsignedVarint(count)
+                if isUnreadable != false {
+                    writer.writeTaggedField(10000) {
+                        (body: inout KafkaWriter) in
+                        body.writeBool(isUnreadable)
+                    }
+                }
+            }
         }
     }
 }

@@ -234,6 +234,7 @@ import Testing
         let path = try #require(broker.files.paths.first { $0.hasSuffix(".side") })
         let place = try #require(broker.files.contents(of: path)?.firstRange(of: Array("hit".utf8)))
         #expect(broker.files.flipBit(of: path, at: place.lowerBound * 8))
+        #expect(try await list(client).messages.map(\.isUnreadable) == [true, false])
         try await skipTime(at: broker)
         #expect(try await read(1, client).map(\.value) == ["whole"])
         #expect(try await list(client).delayedCount == 0)
