@@ -296,6 +296,7 @@ extension ClusterController {
         guard let view = await proposer.quorum() else { throw notLeading() }
         let voters = view.members.voters + view.members.votersOutgoing
         let faults = certificateFaults
+        let troubles = logTroubles(view) + faults.map(\.trouble) + machineTroubles
         return DescribeControllersResponse(
             leaderID: configuration.id,
             epoch: leaderState.epoch,
@@ -313,7 +314,7 @@ extension ClusterController {
                     refusal: faults.first { $0.id == replica.id && $0.cutsOff }?.trouble.what
                 )
             },
-            troubles: logTroubles(view) + faults.map(\.trouble) + machineTroubles
+            troubles: troubles + reachTroubles
         )
     }
 }

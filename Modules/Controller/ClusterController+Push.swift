@@ -40,6 +40,22 @@ extension ClusterController {
         }
     }
 
+    /// Names the brokers that call this leader, and do not take its calls.
+    var reachTroubles: [TroubleReport] {
+        guard let leaderState else { return [] }
+        return store.metadata.onlineBrokers.compactMap { broker -> TroubleReport? in
+            guard let since = leaderState.pushes.outOfReachSince(broker.id),
+                leaderState.tracker.wasHeard(broker.id, after: since)
+            else { return nil }
+            return TroubleReport(
+                what: "controller \(configuration.id) hears broker \(broker.id), but cannot "
+                    + "reach it at \(broker.peerAddress)",
+                advice: "New copies cannot start there. Look at that broker's journal, at its "
+                    + "peer_allow_list, advertised.peer and peer certificate, and at firewalls."
+            )
+        }
+    }
+
     private func pushed(
         _ push: PushTable.Push,
         to broker: BrokerID,

@@ -9,6 +9,8 @@ import Model
 struct PushTable {
     /// The time before a push that failed is tried again.
     static let retryDelay = Duration.milliseconds(200)
+    /// A broker counts as out of reach when all pushes to it have failed for this long.
+    static let failingMax = Duration.seconds(10)
 
     private struct Entry {
         /// The version that the broker has; nil if unknown.
@@ -21,6 +23,8 @@ struct PushTable {
         var retryAt: Duration = .zero
         /// Whether the broker has received a push from this leader, which shows it the new epoch.
         var knowsEpoch = false
+        /// When the first push failed, if none has succeeded since.
+        var failingSince: Duration?
     }
 
     private var entries: [BrokerID: Entry] = [:]
@@ -55,6 +59,13 @@ struct PushTable {
         (entries[broker]?.version).map { $0 >= version } ?? false
     }
 
+    /// Since when a broker counts as out of reach; nil if it does not.
+    func outOfReachSince(_ broker: BrokerID) -> Duration? {
+        guard let entry = entries[broker], let first = entry.failingSince else { return nil }
+        let since = first + Self.failingMax
+        return entry.retryAt > since ? since : nil
+    }
+
     /// A push, and the revision of the leader table that it contains.
     struct Push: Equatable {
         var request: MetadataChangedRequest
@@ -72,7 +83,9 @@ struct PushTable {
         guard !entry.isInFlight, entry.retryAt <= now else { return nil }
         let version = store.version
         let isBehind = entry.version.map { $0 < version } ?? true
-        guard isBehind || entry.revision < revision || !entry.knowsEpoch else { return nil }
+        // The broker may have fetched everything itself, but only a push shows that it is in reach.
+        let isInDoubt = !entry.knowsEpoch || entry.failingSince != nil
+        guard isBehind || entry.revision < revision || isInDoubt else { return nil }
         entry.isInFlight = true
         entry.isOutdated = false
         entries[broker] = entry
@@ -101,6 +114,7 @@ struct PushTable {
         entry.version = version
         if !entry.isOutdated { entry.revision = max(entry.revision, push.revision) }
         entry.knowsEpoch = true
+        entry.failingSince = nil
         // A broker that is still behind fetches what it lacks by itself. More pushes would not
         // help.
         entry.retryAt = version < push.request.version ? now + Self.retryDelay : .zero
@@ -112,6 +126,7 @@ struct PushTable {
         var entry = entries[broker] ?? Entry()
         entry.isInFlight = false
         entry.version = nil
+        entry.failingSince = entry.failingSince ?? now
         entry.retryAt = now + Self.retryDelay
         entries[broker] = entry
     }

@@ -312,6 +312,21 @@ import Testing
         try await world.settle { try await troubles().count == 1 }
     }
 
+    @Test func `a broker that is heard and takes no calls is told, until it does`() async throws {
+        let world = await World()
+        world.brokers.change(3) { $0.isUp = false }
+        try await world.registerAll()
+        #expect(await world.controller.reachTroubles.isEmpty)
+        try await world.settle(step: .milliseconds(250)) {
+            try await world.heartbeat(3)
+            return await world.controller.reachTroubles.count == 1
+        }
+        let told = await world.controller.reachTroubles.map(\.what)
+        #expect(told == ["controller 1 hears broker 3, but cannot reach it at broker3:9192"])
+        world.brokers.change(3) { $0.isUp = true }
+        try await world.settle { await world.controller.reachTroubles.isEmpty }
+    }
+
     @Test func `certificates of controllers that have expired are told`() async throws {
         let world = try await founded([1, 2, 3])
         func described() async throws -> DescribeControllersResponse {
