@@ -15,6 +15,8 @@ struct BrokerTracker {
         var expected: (version: MetadataVersion, digest: String)?
         /// Whether a digest since the last list was the expected one.
         var wasAsExpected = false
+        /// Whether its last heartbeat said that its writes hang.
+        var hasHangingWrites = false
         /// The highest feature level that the broker knows; nil until it has reported one.
         var featureLevel: Int?
         /// How far the logs of the broker's data directories had come, and the session that
@@ -64,6 +66,14 @@ struct BrokerTracker {
         entry.lastHeard = now
         entries[broker] = entry
     }
+
+    /// Notes whether the writes of a broker that was heard hang.
+    mutating func noteWrites(of broker: BrokerID, hang: Bool) {
+        entries[broker]?.hasHangingWrites = hang
+    }
+
+    /// Whether a broker has said last that its writes hang.
+    func hasHangingWrites(_ broker: BrokerID) -> Bool { entries[broker]?.hasHangingWrites == true }
 
     /// Notes the highest feature level that a broker knows.
     mutating func knows(_ featureLevel: Int, _ broker: BrokerID) {

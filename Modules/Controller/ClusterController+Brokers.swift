@@ -198,6 +198,7 @@ extension ClusterController {
         else { throw Self.notRegistered }
         leaderState?.tracker.heard(id, at: clock.now)
         noteClock(request.unixMilliseconds, of: id)
+        leaderState?.tracker.noteWrites(of: id, hang: request.hasHangingWrites == true)
         leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         called(id, giving: request.givenKey)
         leaderState?.pushes.holds(request.metadataVersion, id)

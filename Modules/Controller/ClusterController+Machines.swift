@@ -127,6 +127,20 @@ extension ClusterController {
         return [trouble]
     }
 
+    /// The brokers or the controllers that answer, and whose writes hang.
+    func withHangingWrites(_ role: SenderRole) -> Set<Int32> {
+        guard let leaderState else { return [] }
+        switch role {
+        case .broker:
+            let online = store.metadata.onlineBrokers.map(\.id)
+            return Set(online.filter { leaderState.tracker.hasHangingWrites($0) }.map(\.rawValue))
+        case .controller:
+            var hangs = leaderState.machines.hasHangingWrites
+            hangs[configuration.id.rawValue] = store.hasHangingWrites
+            return Set(hangs.keys.filter { hangs[$0] == true })
+        }
+    }
+
     /// What is wrong with the disks of controllers, and with the clocks of all daemons.
     var machineTroubles: [TroubleReport] {
         guard var watch = leaderState?.machines else { return [] }

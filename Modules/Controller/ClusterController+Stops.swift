@@ -31,7 +31,7 @@ extension ClusterController {
                     """
             )
         case .wait(let groups, let missed):
-            let reason = Self.reason(sender, groups, missed)
+            let reason = self.reason(sender, groups, missed)
             return ControlledShutdownResponse(verdict: .wait, reason: reason)
         }
     }
@@ -51,10 +51,12 @@ extension ClusterController {
                 members: ConfState(voters: voters)
             )
         }
+        let hanging = withHangingWrites(.broker)
         let verdict = leaderState?.brokerStops.ask(
             id,
             isHindered: isHindered,
             groups: groups,
+            hanging: hanging,
             now: clock.now
         ) { other in
             let broker = metadata.broker(BrokerID(other))
@@ -70,10 +72,12 @@ extension ClusterController {
         _ = try requireLeaderState()
         guard let view = await proposer.quorum() else { throw notLeading() }
         let group = StopQueue.Group(name: "metadata", members: view.members)
+        let hanging = withHangingWrites(.controller)
         let verdict = leaderState?.controllerStops.ask(
             id,
             isHindered: isHindered,
             groups: [group],
+            hanging: hanging,
             now: clock.now
         ) { other in
             let peer = view.peers.first { $0.node.owner == other && view.isActive($0.node) }
@@ -82,18 +86,20 @@ extension ClusterController {
         return verdict ?? .settling
     }
 
-    private static func reason(_ role: SenderRole, _ groups: [String], _ missed: [Int32]) -> String
-    {
+    private func reason(_ role: SenderRole, _ groups: [String], _ missed: [Int32]) -> String {
         guard !groups.isEmpty else { return "" }
-        let others = missed.map { "\($0)" }.joined(separator: ", ")
+        let hanging = withHangingWrites(role)
+        let stuck = missed.filter { hanging.contains($0) }
+        let named = (stuck.isEmpty ? missed : stuck).map { "\($0)" }.joined(separator: ", ")
+        let cause = stuck.isEmpty ? "\(named) stops" : "\(named) cannot write"
         switch role {
         case .controller:
-            return "without this one the controllers would lose their quorum while \(others) stops"
+            return "without this one the controllers would lose their quorum while \(cause)"
         case .broker:
             let shown = groups.prefix(3) + (groups.count > 3 ? ["..."] : [])
             let count = groups.count == 1 ? "1 partition" : "\(groups.count) partitions"
             return """
-                without this broker \(count) would lose the quorum while broker \(others) stops: \
+                without this broker \(count) would lose the quorum while broker \(cause): \
                 \(shown.joined(separator: ", "))
                 """
         }

@@ -60,11 +60,13 @@ struct StopQueue {
     /// - Parameters:
     ///   - isHindered: whether the daemon itself has found a reason to wait.
     ///   - groups: the groups with a replica on `id`.
+    ///   - hanging: the daemons whose writes hang; they are no help to a quorum.
     ///   - run: the present session of a daemon; nil if it is away.
     mutating func ask(
         _ id: Int32,
         isHindered: Bool,
         groups: [Group],
+        hanging: Set<Int32> = [],
         now: Duration,
         run: (Int32) -> SessionID?
     ) -> Verdict {
@@ -83,7 +85,10 @@ struct StopQueue {
             func isLive(_ node: NodeID) -> Bool {
                 run(node.owner) != nil && going[node.owner] == nil
             }
-            let lacking = group.members.votersMissed(whenStopping: node, isLive: isLive)
+            // Who cannot write itself need not wait for others that cannot.
+            let lacking = group.members.votersMissed(whenStopping: node, isLive: isLive) {
+                hanging.contains($0.owner) && !hanging.contains(id)
+            }
             if !lacking.isEmpty { names.append(group.name) }
             missed.formUnion(lacking.map(\.owner))
             if isHindered || !lacking.isEmpty {

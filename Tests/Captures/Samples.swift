@@ -87,7 +87,8 @@ package enum Samples {
             logReached: 9,
             moreDirectories: [further],
             listeners: [ListenerAddress(name: "secure", host: "h", port: 9093)],
-            unixMilliseconds: 1_700_000_000_000
+            unixMilliseconds: 1_700_000_000_000,
+            hasHangingWrites: true
         ),
         ReportLeadersRequest(
             session: SessionID(id),

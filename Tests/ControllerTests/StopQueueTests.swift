@@ -120,6 +120,25 @@ private struct Trio {
         #expect(trio.ask(1) == .granted)
     }
 
+    @Test func `a broker waits for one whose writes hang, and that one may stop`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1, replicas: 3)
+        world.clock.advance(StopQueue.settlingTime)
+        for id: Int32 in 1...2 { try await world.heartbeat(id) }
+        let beat = BrokerHeartbeatRequest(
+            session: session(1),
+            metadataVersion: world.brokers[3].version,
+            digest: world.brokers.digest(3),
+            hasHangingWrites: true
+        )
+        _ = try await world.controller.heartbeat(beat, of: BrokerID(3))
+        let ask = ControlledShutdownRequest(isHindered: false)
+        let first = try await world.controller.controlledShutdown(ask, of: .broker, 1)
+        #expect(first.verdict == .wait && first.reason.contains("while broker 3 cannot write"))
+        #expect(try await world.controller.controlledShutdown(ask, of: .broker, 3) == .granted)
+    }
+
     @Test func `the leader answers brokers by what it knows of their replicas`() async throws {
         let world = await World()
         try await world.registerAll()

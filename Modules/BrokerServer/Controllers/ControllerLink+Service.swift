@@ -112,6 +112,7 @@ extension ControllerLink {
         let moreDirectories = state.told(configuration.furtherLogs())
         let start = NIODeadline.now()
         let (request, controllers) = try await broker.run { broker in
+            let hangs = broker.troubles.contains { $0.kind == .hangingWrites }
             let request = BrokerHeartbeatRequest(
                 session: session,
                 metadataVersion: broker.metadata.version,
@@ -122,7 +123,8 @@ extension ControllerLink {
                 logReached: logReached,
                 moreDirectories: moreDirectories,
                 listeners: listeners,
-                unixMilliseconds: broker.unixMilliseconds
+                unixMilliseconds: broker.unixMilliseconds,
+                hasHangingWrites: hangs ? true : nil
             )
             return (request, broker.metadata.controllers)
         }

@@ -198,6 +198,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     public var listeners: [ListenerAddress]?
     /// Its clock, in Unix milliseconds; nil from older releases.
     public var unixMilliseconds: Int64?
+    /// True if a write to one of its disks does not return; otherwise nil, as from older releases.
+    public var hasHangingWrites: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -211,7 +213,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         logReached: UInt64? = nil,
         moreDirectories: [FurtherDirectory]? = nil,
         listeners: [ListenerAddress]? = nil,
-        unixMilliseconds: Int64? = nil
+        unixMilliseconds: Int64? = nil,
+        hasHangingWrites: Bool? = nil
     ) {
         self.session = session
         self.metadataVersion = metadataVersion
@@ -224,6 +227,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         self.moreDirectories = moreDirectories
         self.listeners = listeners
         self.unixMilliseconds = unixMilliseconds
+        self.hasHangingWrites = hasHangingWrites
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -238,6 +242,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         case moreDirectories = "more_directories"
         case listeners
         case unixMilliseconds = "unix_ms"
+        case hasHangingWrites = "hanging_writes"
     }
 }
 
