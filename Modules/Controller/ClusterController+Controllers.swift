@@ -311,7 +311,8 @@ extension ClusterController {
                     isVoter: replica.state != .joining && voters.contains(replica.node),
                     isActive: view.isActive(replica.node),
                     match: view.peer(replica.node)?.match ?? 0,
-                    refusal: faults.first { $0.id == replica.id && $0.cutsOff }?.trouble.what
+                    refusal: faults.first { $0.id == replica.id && $0.cutsOff }?.trouble.what,
+                    release: knownRelease(of: replica.id)
                 )
             },
             troubles: troubles + reachTroubles

@@ -12,6 +12,7 @@ struct MachineWatch {
     fileprivate var brokerClocks: [BrokerID: Int64] = [:]
     fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
     fileprivate var hasHangingWrites: [Int32: Bool] = [:]
+    fileprivate var releases: [ControllerID: String] = [:]
     fileprivate var certificateFaults: [ControllerID: [CertificateFault]] = [:]
     /// Where the controllers' log ended at the last look, and at the one before.
     fileprivate var logEnds: (last: LogIndex, before: LogIndex) = (0, 0)
@@ -89,6 +90,7 @@ extension ClusterController {
             }
             leaderState?.machines.certificateFaults[other.id] = faults
             leaderState?.machines.hasHangingWrites[other.id.rawValue] = found?.hasHangingWrites
+            leaderState?.machines.releases[other.id] = found?.release
             let machine = found.map {
                 (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
             }
@@ -103,6 +105,11 @@ extension ClusterController {
             let what = "the \($0.purpose) certificate of controller \(id) has expired"
             return CertificateFault(id: id, what: what, cutsOff: $0.purpose == "peer")
         }
+    }
+
+    /// The release that a controller has named at the last look, if any.
+    func knownRelease(of id: ControllerID) -> String? {
+        id == configuration.id ? Release.version : leaderState?.machines.releases[id]
     }
 
     /// What is wrong with the certificates of all controllers.

@@ -102,7 +102,9 @@ extension QuorumDescription {
     init?(_ response: DescribeQuorumResponse) {
         guard let partition = response.topics.first?.partitions.first else { return nil }
         var addresses: [Int32: Address] = [:]
+        var releases: [Int32: String] = [:]
         for node in response.nodes {
+            if !node.release.isEmpty { releases[node.nodeId] = node.release }
             guard let listener = node.listeners.first else { continue }
             addresses[node.nodeId] = Address(host: listener.host, port: Int(listener.port))
         }
@@ -116,7 +118,8 @@ extension QuorumDescription {
                 isVoter: true,
                 isActive: $0.lastFetchTimestamp >= 0 || $0.replicaId == partition.leaderId,
                 end: $0.logEndOffset,
-                takesConnections: $0.refusal.isEmpty
+                takesConnections: $0.refusal.isEmpty,
+                release: releases[$0.replicaId]
             )
         }
         let learners = partition.observers.map {
@@ -125,7 +128,8 @@ extension QuorumDescription {
                 address: addresses[$0.replicaId],
                 isVoter: false,
                 isActive: $0.lastFetchTimestamp >= 0,
-                end: $0.logEndOffset
+                end: $0.logEndOffset,
+                release: releases[$0.replicaId]
             )
         }
         controllers = voters.sorted { $0.id < $1.id } + learners.sorted { $0.id < $1.id }

@@ -162,6 +162,7 @@ extension ClusterClient {
         }
         condition.lacksControllers = response.lacksControllers
         condition.hasHangingWrites = response.hasHangingWrites
+        condition.release = response.release.isEmpty ? nil : response.release
         condition.isPartial = response.isPartial
         condition.brokersWithoutListener = response.brokersWithoutListener
         return condition

@@ -35,6 +35,8 @@ public struct BrokerCondition: Equatable, Sendable {
     public var lacksControllers = false
     /// Whether a write to one of its disks hangs.
     public var hasHangingWrites = false
+    /// The release that it runs; nil if it does not tell.
+    public var release: String?
     /// Whether it hides how it is, or some topics, because the client has no right to see them.
     public var isPartial = false
     /// The brokers that are online, and that it leaves out since they lack the client's listener.
@@ -258,6 +260,8 @@ public struct ControllerDescription: Equatable, Sendable {
     public var end: Int64
     /// False for a voter whose certificate is refused, so that only its old connections work.
     public var takesConnections = true
+    /// The release that it runs; nil if that is not known.
+    public var release: String?
 }
 
 /// One setting of a topic.

@@ -256,8 +256,8 @@ extension TestCluster {
         let lines = status.output.split(separator: "\n").drop { !$0.hasPrefix("controller ") }
         return lines.dropFirst().prefix { !$0.hasPrefix("broker ") }.compactMap { line in
             let words = line.split(separator: " ").map(String.init)
-            guard words.count >= 4, let number = Int(words[0]) else { return nil }
-            return (number, words[2...].dropLast().joined(separator: " "))
+            guard words.count >= 5, let number = Int(words[0]) else { return nil }
+            return (number, words[2...].dropLast(2).joined(separator: " "))
         }
     }
 

@@ -61,6 +61,8 @@ extension ClusterTests {
                 for field in ["\"cluster_id\"", "\"under_replicated\"", "\"state\" : \"healthy\""] {
                     #expect(status.output.contains(field), "\(status.report)")
                 }
+                let releases = status.output.split(separator: "\"release\"").count - 1
+                #expect(releases == cluster.brokers.count + 1, "\(status.report)")
                 let brokers = try await run("cluster", "brokers")
                 #expect(brokers.output.contains("\n     1  127.0.0.1:"), "\(brokers.report)")
                 let hour = try await run("consume", "orders", "-e", "--from", "-1h")

@@ -291,6 +291,16 @@ import Testing
         #expect(store.places.last?.directoryID == directory(40))
     }
 
+    @Test func `the releases of controllers are told, as far as they name them`() async throws {
+        let world = try await founded([1, 2, 3])
+        let condition = ControllerCondition(diskState: 0, unixMilliseconds: 0, release: "9.9.9")
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: condition))
+        let expected: [String?] = [Release.version, "9.9.9", nil]
+        try await world.settle {
+            try await world.controller.describeControllers().controllers.map(\.release) == expected
+        }
+    }
+
     @Test func `full disks and wrong clocks of controllers are told`() async throws {
         let world = try await founded([1, 2, 3])
         func troubles() async throws -> [String] {

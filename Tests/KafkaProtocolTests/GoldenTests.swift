@@ -201,6 +201,7 @@ private struct GoldenCheck {
         "DescribeChangesResponse.dropped", "ElectLeadersRequest.firstOffset",
         "DescribeClusterResponse.troubles", "DescribeClusterResponse.lacksControllers",
         "DescribeClusterResponse.hasHangingWrites", "DescribeQuorumResponse.troubles",
+        "DescribeClusterResponse.release", "DescribeQuorumResponse.nodes.release",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
         "ListDelayedMessagesResponse.messages.isUnreadable",
     ]

@@ -135,14 +135,14 @@ struct Status: ToolCommand {
             }
         }
         var table = TextTable(
-            ["broker", "address", "rack", "leads", "holds", "behind"],
+            ["broker", "address", "rack", "leads", "holds", "behind", "release"],
             rightAligned: [0, 3, 4, 5]
         )
         for broker in cluster.brokers {
             table.add([
                 String(broker.id), broker.address.description, broker.rack ?? "-",
                 String(leads[broker.id, default: 0]), String(holds[broker.id, default: 0]),
-                String(behind[broker.id, default: 0]),
+                String(behind[broker.id, default: 0]), broker.condition?.release ?? "-",
             ])
         }
         // A broker that is away is known by the copies that it holds.
@@ -152,7 +152,7 @@ struct Status: ToolCommand {
             table.add([
                 String(id), addresses[id].map { "\($0) \(state)" } ?? state, "-", "0",
                 String(holds[id, default: 0]),
-                String(behind[id, default: 0]),
+                String(behind[id, default: 0]), "-",
             ])
         }
         return table.text

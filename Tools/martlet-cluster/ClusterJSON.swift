@@ -12,6 +12,7 @@ struct ClusterJSON: Encodable {
         var leads: Int
         var holds: Int
         var remarks: [String]
+        var release: String?
     }
 
     struct Controller: Encodable {
@@ -20,6 +21,7 @@ struct ClusterJSON: Encodable {
         var isLeader: Bool
         var isVoter: Bool
         var isActive: Bool
+        var release: String?
     }
 
     /// Partitions of one topic that lack something.
@@ -70,7 +72,8 @@ struct ClusterJSON: Encodable {
                 address: $0.address?.description,
                 isLeader: $0.id == quorum?.leader,
                 isVoter: $0.isVoter,
-                isActive: $0.isActive
+                isActive: $0.isActive,
+                release: $0.release
             )
         }
         withoutLeader = report.leaderless.map(Shortage.init)
@@ -98,7 +101,8 @@ struct ClusterJSON: Encodable {
                 rack: broker.rack,
                 leads: partitions.count { $0.leader == broker.id },
                 holds: partitions.count { $0.replicas.contains(broker.id) },
-                remarks: remarks.first { $0.broker == broker.id }?.remarks ?? []
+                remarks: remarks.first { $0.broker == broker.id }?.remarks ?? [],
+                release: broker.condition?.release
             )
         }
     }

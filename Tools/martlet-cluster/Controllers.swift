@@ -194,7 +194,10 @@ extension Status {
         case .failure(let error): return "controllers  unknown: \(error)\n"
         case .success(let answer): quorum = answer
         }
-        var table = TextTable(["controller", "address", "role", "behind"], rightAligned: [0, 3])
+        var table = TextTable(
+            ["controller", "address", "role", "behind", "release"],
+            rightAligned: [0, 3]
+        )
         let end = quorum.controllers.map(\.end).max() ?? 0
         for controller in quorum.controllers {
             var role = controller.isVoter ? "follower" : "learner"
@@ -204,7 +207,7 @@ extension Status {
             let isKnown = controller.isActive || controller.end > 0
             table.add([
                 String(controller.id), controller.address?.description ?? "-", role,
-                isKnown ? String(end - controller.end) : "-",
+                isKnown ? String(end - controller.end) : "-", controller.release ?? "-",
             ])
         }
         return table.text

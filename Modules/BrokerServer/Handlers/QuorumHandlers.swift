@@ -138,11 +138,13 @@ extension QuorumHandlers {
         guard name == topic else {
             return describeCopies(of: name, partitions[0], controllers, request.requester, answer)
         }
+        // Releases would put tags into every answer, and some clients cannot skip tags.
+        let isOwnClient = request.connection.softwareName == "martlet"
         controllers.ask(DescribeControllersRequest(), for: request.requester) { result in
             switch result {
             case .failure(let refusal):
                 answer(failure(.requestTimedOut, refusal.description))
-            case .success(let quorum): answer(describe(quorum))
+            case .success(let quorum): answer(describe(quorum, withReleases: isOwnClient))
             }
         }
     }
@@ -213,7 +215,10 @@ extension QuorumHandlers {
         return response
     }
 
-    private static func describe(_ quorum: DescribeControllersResponse) -> DescribeQuorumResponse {
+    private static func describe(
+        _ quorum: DescribeControllersResponse,
+        withReleases: Bool
+    ) -> DescribeQuorumResponse {
         typealias Topic = DescribeQuorumResponse.TopicData
         var partition = Topic.PartitionData()
         partition.leaderId = quorum.leaderID.rawValue
@@ -246,7 +251,9 @@ extension QuorumHandlers {
                 partition.observers.append(state)
             }
             response.nodes.removeAll { $0.nodeId == controller.node.owner }
-            if let node = node(controller) { response.nodes.append(node) }
+            guard var one = node(controller) else { continue }
+            if withReleases { one.release = controller.release ?? "" }
+            response.nodes.append(one)
         }
         response.troubles = (quorum.troubles ?? []).map { trouble in
             var one = DescribeQuorumResponse.Trouble()

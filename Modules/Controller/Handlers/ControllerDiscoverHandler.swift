@@ -22,7 +22,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
         let condition = ControllerCondition(
             diskState: store.disk.rawValue,
             unixMilliseconds: clock.unixMilliseconds,
-            hasHangingWrites: store.hasHangingWrites ? true : nil
+            hasHangingWrites: store.hasHangingWrites ? true : nil,
+            release: Release.version
         )
         return ControllerDiscoverResponse(
             controllerID: id,

@@ -160,6 +160,8 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
     public var match: LogIndex
     /// Why no new connection to it can be made; nil if nothing is known, and from older releases.
     public var refusal: String?
+    /// The release that it ran a few seconds ago; nil if that is not known.
+    public var release: String?
 
     /// Makes a value from its fields.
     public init(
@@ -169,7 +171,8 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         isVoter: Bool,
         isActive: Bool,
         match: LogIndex,
-        refusal: String? = nil
+        refusal: String? = nil,
+        release: String? = nil
     ) {
         self.node = node
         self.directoryID = directoryID
@@ -178,6 +181,7 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         self.isActive = isActive
         self.match = match
         self.refusal = refusal
+        self.release = release
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -188,5 +192,6 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         case isActive = "active"
         case match
         case refusal
+        case release
     }
 }

@@ -20,17 +20,26 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
     public var unixMilliseconds: Int64
     /// True if a write to its disk does not return; otherwise nil, as from older releases.
     public var hasHangingWrites: Bool?
+    /// The release that it runs; nil from older ones.
+    public var release: String?
 
     /// Makes a value from its fields.
-    public init(diskState: Int8, unixMilliseconds: Int64, hasHangingWrites: Bool? = nil) {
+    public init(
+        diskState: Int8,
+        unixMilliseconds: Int64,
+        hasHangingWrites: Bool? = nil,
+        release: String? = nil
+    ) {
         self.diskState = diskState
         self.unixMilliseconds = unixMilliseconds
         self.hasHangingWrites = hasHangingWrites
+        self.release = release
     }
 
     private enum CodingKeys: String, CodingKey {
         case diskState = "disk_state"
         case unixMilliseconds = "unix_ms"
         case hasHangingWrites = "hanging_writes"
+        case release
     }
 }

@@ -359,6 +359,8 @@ public struct DescribeQuorumResponse: KafkaMessage {
         public var nodeId: Int32 = 0
         /// `listeners`, in all versions.
         public var listeners: [Listener] = []
+        /// `release`, in all versions.
+        public var release: String = ""
 
         /// All fields at their defaults.
         public init() {}
@@ -368,7 +370,18 @@ public struct DescribeQuorumResponse: KafkaMessage {
             let flexible = true
             nodeId = try reader.readInteger(as: Int32.self)
             listeners = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try Listener(reading: &inner, version: version) }
-            if flexible { try reader.skipTaggedFields() }
+            if flexible {
+                let count = try reader.readTagCount()
+                for _ in 0..<count {
+                    var field = try reader.readTaggedField()
+                    switch field.tag {
+                    case 10000:
+                        release = try field.reader.readString(flexible: flexible)
+                        try field.reader.expectEnd()
+                    default: break
+                    }
+                }
+            }
         }
 
         /// Writes the fields of a version; the version must be in range.
@@ -376,7 +389,17 @@ public struct DescribeQuorumResponse: KafkaMessage {
             let flexible = true
             writer.writeInteger(nodeId)
             writer.writeArray(listeners, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
-            if flexible { writer.writeUnsignedVarint(0) }
+            if flexible {
+                // A tag whose value is the default is not written: old clients mis-skip tags.
+                let count: UInt32 = (release == "" ? 0 : 1)
+                writer.writeUnsignedVarint(count)
+                if release != "" {
+                    writer.writeTaggedField(10000) {
+                        (body: inout KafkaWriter) in
+                        body.writeString(release, flexible: flexible)
+                    }
+                }
+            }
         }
 
         /// One of `listeners`.
