@@ -252,7 +252,8 @@ extension ClusterController {
         if let text = QuorumStep.refusal(
             toRemove: request.id,
             metadata.controllerReplicas,
-            view
+            view,
+            hanging: withHangingWrites(.controller)
         ) {
             throw RequestFailure(.invalidRequest, text)
         }

@@ -115,10 +115,13 @@ extension QuorumStep {
     /// Why a controller must not be removed now, as a sentence; nil if it may be.
     ///
     /// The remaining controllers must be able to commit.
+    ///
+    /// - Parameter hanging: the controllers whose writes hang.
     static func refusal(
         toRemove id: ControllerID,
         _ replicas: [ControllerReplica],
-        _ quorum: QuorumView
+        _ quorum: QuorumView,
+        hanging: Set<Int32> = []
     ) -> String? {
         let gone = replicas.filter { $0.id == id || $0.state == .leaving }.map(\.node)
         guard quorum.members.voters.contains(where: { $0.owner == id.rawValue }) else { return nil }
@@ -127,12 +130,13 @@ extension QuorumStep {
             return "controller \(id) is the last one: without it there is no metadata"
         }
         let group = quorum.membership(mark: quorum.lastIndex)
-        guard !group.isMajorityActive(of: left) else { return nil }
-        let silent = left.filter { !group.isActive($0) }
+        let silent = left.filter { !group.isActive($0) || hanging.contains($0.owner) }
         let answering = left.count - silent.count
+        guard answering <= left.count / 2 else { return nil }
+        let verb = silent.contains { group.isActive($0) } ? "store changes" : "answer"
         return """
-            without controller \(id) only \(answering) of \(left.count) controllers would answer, \
-            and \(left.count / 2 + 1) are needed: first bring back, remove or replace \
+            without controller \(id) only \(answering) of \(left.count) controllers would \
+            \(verb), and \(left.count / 2 + 1) are needed: first bring back, remove or replace \
             \(silent.map { "controller \($0.owner)" }.joined(separator: ", "))
             """
     }

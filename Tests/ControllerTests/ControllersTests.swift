@@ -184,6 +184,16 @@ import Testing
         #expect(twice.errorCode == 126)
     }
 
+    @Test func `a controller stays while the others would need one that hangs`() async throws {
+        let world = try await founded([1, 2, 3])
+        let stuck = ControllerCondition(diskState: 0, unixMilliseconds: 0, hasHangingWrites: true)
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: stuck))
+        try await world.settle { await world.controller.withHangingWrites(.controller) == [2] }
+        let risky = try await remove(3, in: world)
+        #expect(risky.errorCode == 42 && risky.message.contains("would store changes"))
+        #expect(try await remove(2, in: world) == .done)
+    }
+
     @Test func `a controller goes, and asking twice does no harm`() async throws {
         let world = try await founded([1, 2, 3])
         #expect(try await remove(3, in: world) == .done)
