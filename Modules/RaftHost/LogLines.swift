@@ -273,6 +273,13 @@ enum LogLines {
                 . To delete it and all before it: martlet topic trim \(identity.topicName) \
                 --partition \(identity.partition) --before \(entry.nextOffset)
                 """
+        } else if replica.stateMachine.keepsRecords, !replica.stateMachine.holdsClientRecords {
+            lost = """
+                there is no other copy: the coordinator goes on, but may have forgotten this \
+                change; see "internal topics" in martlet-operations(7). To get rid of the damage: \
+                martlet topic trim \(identity.topicName) --partition \(identity.partition) \
+                --before end
+                """
         }
         let state = entry.mayBeWhole ? "unreadable" : "damaged"
         let outcome = replica.isOnlyCopy ? lost : "it is fetched from another replica"

@@ -168,7 +168,7 @@ import Testing
         #expect(advice(inSync: [1])?.contains("No other copy can repair") == true)
         #expect(advice(inSync: [1, 2])?.contains("Other copies repair") == true)
         #expect(advice(inSync: [1])?.contains("may be whole: delete nothing") == true)
-        #expect(advice(inSync: [1])?.contains("cannot do so in __consumer_offsets") == true)
+        #expect(advice(inSync: [1])?.contains("keeps all that is still known") == true)
     }
 
     @Test func `no repair is promised while a partition has no leader`() {

@@ -147,6 +147,15 @@ struct Trim: ToolCommand {
                 "partition \(partition) has no offset \(before) yet",
                 advice: "Each partition has offsets of its own: choose one with --partition."
             )
+        case .refused(.invalidTopicException, _) where TopicName(name)?.isInternal == true:
+            ToolFailure(
+                .refused,
+                "the leader of partition \(partition) of '\(name)' knows of no damage",
+                advice: """
+                    Only damaged partitions of an internal topic can be trimmed. \
+                    `martlet log scrub \(name)` names them: choose one with --partition.
+                    """
+            )
         case .refused(.policyViolation, _):
             ToolFailure(
                 .refused,

@@ -68,15 +68,17 @@ enum DeleteRecordsHandler {
         for client: (principal: Principal, peer: String),
         _ answer: @escaping (Result) -> Void
     ) {
-        guard partition.holdsClientRecords else {
+        guard partition.holdsClientRecords || partition.isDamagedCoordinator else {
             return answer(Result(error: .invalidTopicException))
         }
         // All daemons of the cluster must be able to read the command.
         guard broker.shard.mayTrimLogs else { return answer(Result(error: .unsupportedVersion)) }
         let configs = broker.metadata.cluster.configs(ofTopic: partition.topic) ?? .defaults
-        guard configs.isDeleted else { return answer(Result(error: .policyViolation)) }
+        guard configs.isDeleted || partition.keepsState else {
+            return answer(Result(error: .policyViolation))
+        }
         let start = partition.logStartOffset
-        partition.deleteRecords(before: offset) { error in
+        let done: (KafkaError) -> Void = { error in
             guard error == .none else { return answer(Result(error: error)) }
             answer(Result(start: partition.logStartOffset.rawValue))
             // It cannot be undone, so somebody may look for who it was: no line is left out.
@@ -87,6 +89,11 @@ enum DeleteRecordsHandler {
                 at: client.peer,
                 broker.logger
             )
+        }
+        if partition.keepsState {
+            partition.replaceRecordsByState(now: broker.shard.unixMilliseconds, completion: done)
+        } else {
+            partition.deleteRecords(before: offset, completion: done)
         }
     }
 

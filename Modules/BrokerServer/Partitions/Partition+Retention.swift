@@ -43,7 +43,9 @@ extension Partition {
         guard let replica else { return }
         guard history.start == replica.log.entriesStartOffset, !replica.log.hasCleanedRecords
         else { return replica.forgetRecords() }
-        guard noteBytes > 0 || delays != nil, let loop = observer?.eventLoop else { return }
+        guard noteBytes > 0 || delays != nil || isDamagedCoordinator,
+            let loop = observer?.eventLoop
+        else { return }
         let bound = NIOLoopBound(self, eventLoop: loop)
         // If this fails, the next saved state leads here again.
         replica.directory.trim(
@@ -115,6 +117,25 @@ extension Partition {
         propose(.trim(offset)) { [weak self] outcome in
             if self?.trim === trim { self?.trim = nil }
             for completion in trim.waiting { completion(outcome.kafkaError) }
+        }
+    }
+
+    /// Whether this is a coordinator's log with damage that a new saved state would replace.
+    var isDamagedCoordinator: Bool {
+        guard keepsState, let replica else { return false }
+        return replica.lacksEntries || replica.isFirstStateDamaged
+    }
+
+    /// Saves what the coordinator knows, and forgets the records before that.
+    ///
+    /// Files go only once that state is durable. Those of an open transaction go after its end.
+    func replaceRecordsByState(now: Int64, completion: @escaping (KafkaError) -> Void) {
+        guard isConfirmedLeader else { return completion(.notLeaderOrFollower) }
+        proposedBytes = 0
+        propose(.endSegment(time: now)) { [weak self] outcome in
+            guard let self else { return completion(.notLeaderOrFollower) }
+            guard case .done = outcome else { return completion(outcome.kafkaError) }
+            deleteRecords(before: lastStableOffset.rawValue, completion: completion)
         }
     }
 

@@ -304,8 +304,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             whole: delete nothing, see to the disk, then restart the broker. The rest is about \
             damaged records. \(compacted)\
             \(repair), and readers and new copies stop there. If the broker's journal names \
-            offsets, martlet topic trim deletes all records up to them; it cannot do so in \
-            __consumer_offsets and __transaction_state. \(whole)If it names only \
+            offsets, martlet topic trim deletes all records up to them; in __consumer_offsets and \
+            __transaction_state it keeps all that is still known. \(whole)If it names only \
             a first state, no record is lost, and it says what to do. Look at the disk, \
             too: dmesg; smartctl -a
             """
