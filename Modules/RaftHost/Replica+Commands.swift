@@ -151,6 +151,8 @@ extension Replica {
         if case .damaged = error {
             noteFirstStateDamage("\(error)")
             if findsWholeFirstState() { return log.finishRead(of: nil) }
+            // Nobody could replace the only voter: new copies wait until the log begins later.
+            if voters == [nodeID], blankFirstState == nil { return log.finishRead(of: nil) }
         }
         guard case .damaged = error, let blank = blankFirstState else {
             log.finishRead(of: nil)

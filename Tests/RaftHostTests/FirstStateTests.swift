@@ -85,6 +85,23 @@ import Testing
         #expect(cluster.run { host.machines[1001]?.texts == ["second"] })
     }
 
+    @Test func `the only voter goes on when it has no state for a new copy`() throws {
+        let cluster = HostCluster(hosts: 2)
+        cluster.keepsRecords = true
+        try cluster.startGroup(on: 1)
+        let (host, newcomer) = (try #require(cluster.waitForLeader()), cluster.hosts[1])
+        let (path, _) = try damage(host, cluster)
+        host.machines[1001]?.hasBlankState = false
+        let replica = try #require(cluster.replica(host))
+        cluster.startReplica(on: newcomer, members: cluster.hosts, join: true)
+        let change = ConfChange(changes: [ConfChangeSingle(.addLearnerNode, newcomer.node)])
+        replica.proposeConfChange(change) { _ in }
+        #expect(cluster.run { replica.isFirstStateDamaged })
+        #expect(!cluster.run(ticks: 50) { replica.isSuspect })
+        host.files.flipBit(of: path, at: 80)
+        #expect(cluster.run(ticks: 300) { newcomer.machines[1001]?.texts.last == "second" })
+    }
+
     @Test func `a new copy waits for a state that the disk refuses to read`() throws {
         let cluster = HostCluster(hosts: 2)
         cluster.keepsRecords = true
