@@ -26,11 +26,11 @@ extension RaftManager {
             return runSilent(log, stateMachine, log.suspicion ?? "damaged")
         }
         do throws(RaftLogError) {
-            let replayed = try replay(log, into: stateMachine, progress: progress)
+            let known = storage(of: log).log.knownDamage(of: log)
+            let replayed = try replay(log, into: stateMachine, known: known, progress: progress)
             let replica = run(log, stateMachine: stateMachine, applied: replayed.applied)
             replica.repairs.hasLostState = replayed.isFromBlank
             for change in replayed.changes { replica.applyConfChange(change) }
-            let known = replica.directory.knownDamage(of: log)
             for entry in log.damagedEntries + replayed.damaged + known { replica.noteDamage(entry) }
             if let damage = log.baseDamage { replica.noteBaseDamage(damage) }
             start(replica)
@@ -74,11 +74,27 @@ extension RaftManager {
         }
     }
 
+    /// Whether a start goes on without a damaged entry, since nobody will give it back.
+    ///
+    /// Learners may have an entry that is newly damaged. If damage was `known` before this start,
+    /// they have had their chance, and an only voter that waits for them would never lead.
+    private static func isLost(
+        _ entry: DamagedEntry,
+        in log: GroupLog,
+        known: [DamagedEntry]
+    ) -> Bool {
+        if log.isSoleVoter { return true }
+        let members = log.confState
+        return members.voters == [log.identity.node] && members.votersOutgoing.isEmpty
+            && !entry.mayBeWhole && known.contains { !$0.mayBeWhole && $0.index <= entry.last }
+    }
+
     /// Rebuilds the state up to the stored commit index, or up to an entry that is damaged here and
     /// that others may have.
     private func replay(
         _ log: GroupLog,
         into stateMachine: any StateMachine,
+        known: [DamagedEntry],
         progress: () -> Void
     ) throws(RaftLogError) -> Replayed {
         let commit = log.initialState.0.commit
@@ -105,7 +121,8 @@ extension RaftManager {
                 isOnlyCopy: log.isSoleVoter,
                 passes: { row, entry in
                     let isKnown = row.type == .normal || row.index <= log.confIndex
-                    guard log.isSoleVoter, isKnown, stateMachine.lost(row) else { return false }
+                    let isLost = Self.isLost(entry, in: log, known: known)
+                    guard isLost, isKnown, stateMachine.lost(row) else { return false }
                     replayed.damaged.append(entry)
                     last = row
                     return true

@@ -391,6 +391,26 @@ import Testing
         #expect(manager.scrubProgress(of: 1001)?.findings == [])
     }
 
+    @Test func `the only voter leads after a start while a new copy waits at its damage`() throws {
+        let cluster = HostCluster(hosts: 2)
+        (cluster.keepsRecords, cluster.toleratesLoss) = (true, true)
+        try cluster.startGroup(on: 1)
+        let (host, newcomer) = (try #require(cluster.waitForLeader()), cluster.hosts[1])
+        for count in [8, 2] { try produce(count, cluster, host) }
+        try killAll(cluster)
+        try damage(host, ".log", at: 2500, count: 10)
+        for one in cluster.hosts { try cluster.start(one) }
+        try #require(cluster.waitForLeader() != nil)
+        cluster.startReplica(on: newcomer, members: cluster.hosts, join: true)
+        let change = ConfChange(changes: [ConfChangeSingle(.addLearnerNode, newcomer.node)])
+        cluster.replica(host)?.proposeConfChange(change) { _ in }
+        for count in [1, 1] { try produce(count, cluster, host) }
+        cluster.kill(host)
+        try cluster.start(host)
+        #expect(cluster.replica(host)?.isOnlyCopy == false)
+        #expect(cluster.run(ticks: 300) { cluster.replica(host)?.leadership.isConfirmed == true })
+    }
+
     @Test func `founders that follow a lost log begin at its offset, also after a crash`() throws {
         let cluster = HostCluster()
         cluster.keepsRecords = true
