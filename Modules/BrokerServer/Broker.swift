@@ -110,6 +110,7 @@ public final class Broker {
         journal?.use { metadata.snapshot }
         let reports = ControllerReports()
         let limits = limits ?? SharedLimits(options)
+        if journal?.wasReadInPart == true { limits.mayHaveOldSettings = true }
         let shard = Shard(
             manager: manager,
             shared: SharedState(limits: limits, options: options, metadata: metadata.cluster),
@@ -286,6 +287,7 @@ extension Broker {
     func metadataWasCurrent(at time: NIODeadline) {
         if others.number == 0 { others.tellAll { $0.metadataWasCurrent(at: time) } }
         metadata.lastCurrent = time
+        shard.shared.limits.mayHaveOldSettings = false
     }
 
     /// Calls back once the metadata is on disk as this broker knows it.

@@ -102,8 +102,6 @@ struct MetadataJournalContent {
     private(set) var end: UInt64
     /// Why it ends there, if the file does not.
     private(set) var damage: String?
-    /// Whether the disk has only refused to read the rest.
-    private(set) var mayBeWhole = false
 
     /// `MRTLTMDJ` in the file's byte order, and the version of its form.
     private static let magic: UInt64 = 0x4a44_4d54_4c54_524d
@@ -153,7 +151,6 @@ struct MetadataJournalContent {
             }
         } catch {
             damage = "\(error)"
-            mayBeWhole = error is DiskError
         }
         self.metadata = metadata
     }

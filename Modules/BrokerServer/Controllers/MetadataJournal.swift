@@ -35,6 +35,8 @@ public final class MetadataJournal {
     /// Whether the last write failed: the file lacks something that waits no more.
     private var isFailing = false
     private var flushes: [() -> Void] = []
+    /// Whether damage has hidden later changes from ``read(of:)``.
+    private(set) var wasReadInPart = false
 
     /// Where the journal goes on.
     private struct Ending: Sendable {
@@ -77,10 +79,10 @@ public final class MetadataJournal {
             guard content.metadata.clusterID == cluster else { return nil }
             if let damage = content.damage {
                 BrokerLogLines.metadataCopyCut(path, content.metadata.version, damage, logger)
-                // A recovery of the controllers may need the rest. The next change begins anew.
-                if content.mayBeWhole { return content.metadata }
-                // What stands there must not be taken for a part of what is appended.
-                try file.truncate(to: content.end)
+                // The file stays until the next change replaces it: another start, or a recovery of
+                // the controllers, must see the damage, too.
+                wasReadInPart = true
+                return content.metadata
             }
             ending = Ending(
                 file: file,

@@ -85,7 +85,8 @@ extension Shard {
 
     /// The time by which records grow old, in Unix milliseconds; nil while nothing does.
     var retentionTime: Int64? {
-        shared.limits.controllersClock.earlier(unix: unixMilliseconds, uptime: uptime)
+        guard !shared.limits.mayHaveOldSettings else { return nil }
+        return shared.limits.controllersClock.earlier(unix: unixMilliseconds, uptime: uptime)
     }
 
     /// The time that is stored with things whose age counts later, in Unix milliseconds.

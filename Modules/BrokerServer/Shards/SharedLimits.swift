@@ -36,6 +36,15 @@ public final class SharedLimits: Sendable {
     let troubles = Troubles()
     /// What the broker has done, for charts.
     let history = MetricHistory()
+    private let oldSettings = Atomic(false)
+
+    /// Whether the metadata come from a damaged file, and no controller has completed them yet.
+    ///
+    /// They may have settings that were replaced long ago, so nothing is deleted by them.
+    var mayHaveOldSettings: Bool {
+        get { oldSettings.load(ordering: .relaxed) }
+        set { oldSettings.store(newValue, ordering: .relaxed) }
+    }
 
     /// Begins to count what the options limit.
     public init(_ options: BrokerOptions) {

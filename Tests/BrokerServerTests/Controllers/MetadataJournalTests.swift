@@ -4,6 +4,7 @@ import KafkaProtocol
 import LogCapture
 import Metadata
 import Model
+import NIOCore
 import Testing
 
 @testable import BrokerServer
@@ -97,6 +98,21 @@ import Testing
         let isNamed = second.log.texts.contains { $0.contains("cannot be read") }
         #expect(isNamed == (content != "another cluster"))
         try await second.stop()
+    }
+
+    @Test func `nothing grows old by the settings of a damaged copy`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        try await first.stop()
+        let bytes = try #require(first.files.contents(of: Self.path))
+        first.files.replaceContents(of: Self.path, with: bytes + [1, 2, 3])
+        let second = try await TestBroker.start(after: first, answers: false)
+        try await second.stop()
+        let third = try await TestBroker.start(after: second, answers: false)
+        #expect(try await third.reference.run { $0.shard.retentionTime == nil })
+        try await third.reference.run { $0.metadataWasCurrent(at: .now()) }
+        #expect(try await third.reference.run { $0.shard.retentionTime != nil })
+        try await third.stop()
     }
 
     @Test func `what follows a gap is not written; what fills it is`() async throws {
