@@ -196,6 +196,8 @@ extension Replica {
             stateMachine.blankState(after: damage.last, at: damage.nextOffset, from: first) != nil
         else { return }
         repairs.leftBehind = damage.last
+        // The next start must not need the entry: it would wait for others to give it back.
+        if let row = log.row(at: applied), !row.flags.contains(.lost) { saveState(after: row) }
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
         directory.hideEntries(of: id, through: damage.last) { _ in

@@ -378,9 +378,11 @@ import Testing
         machine.firstOffset = 2
         leader.forgetRecords()
         #expect(!cluster.run(ticks: 100, until: isFilled))
+        let stateCount = machine.stateCount
         machine.firstOffset = 3
         leader.forgetRecords()
         #expect(cluster.run(ticks: 300, until: isFilled))
+        #expect(machine.stateCount > stateCount, "the next start begins behind the damage")
         #expect(cluster.replica(newcomer)?.log.logStartOffset == 3)
         #expect(cluster.run { !leader.lacksEntries })
         // Its file is still there, and no finding any more.
