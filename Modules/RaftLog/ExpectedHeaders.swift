@@ -6,7 +6,9 @@ import RecordBatch
 /// producer, the sequence number or the flags. One changed bit there would open a transaction that
 /// never ends, or leave a batch out of an aborted one, and no repair of the batch would undo that.
 /// To read all batches takes too long. But a producer's batches follow from each other: a header
-/// that is just what was expected of its producer is not damaged in these fields.
+/// that is just what was expected of its producer is not damaged in these fields. The exception is
+/// the first batch that a start sees of a producer, if its id has turned into that of another one
+/// with the same epoch and sequence number.
 struct ExpectedHeaders {
     /// What a producer's next batch of records looks like.
     private struct Next: Hashable {
@@ -16,7 +18,7 @@ struct ExpectedHeaders {
     }
 
     private var byProducer: [Int64: Next] = [:]
-    /// Of how many producers the same is expected: a changed id would not show among them.
+    /// How many producers share an expectation. If several do, a changed id would not show.
     private var producerCounts: [Next: Int] = [:]
 
     /// Whether the header follows from those before it; never that of a control batch.
@@ -25,6 +27,8 @@ struct ExpectedHeaders {
             return false
         }
         guard header.producerID != -1 else { return true }
+        // Every producer begins with 0, also one that is not known here yet.
+        guard header.baseSequence != 0 else { return false }
         let found = Next(
             epoch: header.producerEpoch,
             sequence: header.baseSequence,
@@ -36,7 +40,7 @@ struct ExpectedHeaders {
     /// Takes the next header of the log, which was expected or verified.
     mutating func advance(past header: RecordBatchHeader) {
         guard header.hasProducer else { return }
-        // A marker has no sequence number, so 0 follows it. That is right if it begins an epoch.
+        // A marker has no sequence number, so 0 follows it, unless its epoch is known already.
         var next = Next(
             epoch: header.producerEpoch,
             sequence: (header.lastSequence &+ 1) & .max,

@@ -36,9 +36,11 @@ import Testing
         (marker(of: 6, epoch: 0), false),
         (batch(of: 6, sequence: 3), true),
         (marker(of: 7, epoch: 1), false),
-        (batch(of: 7, epoch: 1, sequence: 0), true),
+        // One bit would make this the batch that follows the marker.
+        (batch(of: 5, epoch: 1, sequence: 0), false),
+        (batch(of: 7, epoch: 1, sequence: 0), false),
         (batch(of: 8, sequence: .max, []), false),
-        (batch(of: 8, sequence: 0, []), true),
+        (batch(of: 8, sequence: 0, []), false),
     ]
 
     /// What a partition takes from a header.
