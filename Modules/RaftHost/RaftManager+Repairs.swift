@@ -21,10 +21,11 @@ enum RepairMessage {
     }
 
     /// Asks another replica for an entry, or for a run of them.
-    static func question(_ damage: DamagedEntry, from: Replica, to node: NodeID) -> Message {
+    static func question(_ wanted: ClosedRange<LogIndex>, from: Replica, to node: NodeID) -> Message
+    {
         var message = emptyQuestion(from: from, to: node)
-        message.index = damage.index
-        message.rejectHint = damage.last
+        message.index = wanted.lowerBound
+        message.rejectHint = wanted.upperBound
         return message
     }
 
@@ -95,10 +96,15 @@ extension RaftManager {
         let others = replica.members.filter { $0 != replica.nodeID }
         guard !others.isEmpty else { return }
         let count = min(replica.repairs.entries.count, Repairs.requestsMax)
+        var run: ClosedRange<LogIndex>?
         for place in 0..<count {
             replica.repairs.entries[place].ticksLeft -= 1
             let entry = replica.repairs.entries[place]
             guard entry.ticksLeft < 0 else { continue }
+            if run?.contains(entry.damage.index) == true {
+                replica.repairs.entries[place].ticksLeft = Repairs.patience.first
+                continue
+            }
             let left = others.filter { entry.compacted[$0] == nil }
             let (first, longest) = Repairs.patience
             let rounds = entry.attempts / others.count
@@ -108,7 +114,10 @@ extension RaftManager {
             guard !left.isEmpty || entry.damage.last > replica.applied else { continue }
             let asked = left.isEmpty ? others : left
             let node = asked[entry.attempts % asked.count]
-            let question = RepairMessage.question(entry.damage, from: replica, to: node)
+            let last = replica.repairs.lastWanted(with: entry, commit: replica.commit)
+            let wanted = entry.damage.index...max(last, entry.damage.index)
+            if last > entry.damage.last { run = wanted }
+            let question = RepairMessage.question(wanted, from: replica, to: node)
             sender?.send(replica.id, question, chain: nil, on: .live)
         }
         replica.repairs.letOthersPass(first: count, askedOf: others.count)
@@ -224,6 +233,10 @@ extension RaftManager {
             replica.repairs.entries.insert(Repairs.Entry(damage: rest), at: place)
             replica.directory.mark(rest, of: replica.id)
         }
+        replica.repairs.entries.removeAll {
+            first < $0.damage.index && $0.damage.last <= last.index
+        }
+        replica.repairs.lastRepaired = last.index
         metrics.entriesRepaired.add(rows.count)
         if damageLines.names(rows.count, repairedEntriesOf: replica.id) {
             LogLines.entriesRepaired(replica, rows, from: node, logger)

@@ -27,6 +27,8 @@ struct Repairs {
     var told: [LogIndex: DamagedEntry] = [:]
     /// The last damaged entry that was to be left behind; no state is saved there.
     var leftBehind: LogIndex?
+    /// The entry that was repaired last.
+    var lastRepaired: LogIndex?
     /// The state with which the log begins, if it is damaged.
     var firstState: FirstStateRepair?
     /// Whether the start found no whole state, and went on with a blank one.
@@ -61,6 +63,22 @@ struct Repairs {
     static let readsMax = 4
     /// A run of lost entries that is longer is not sent at once.
     static let answerBytesMax = 32 << 20
+
+    /// So many entries are asked for together where damage seems to go on.
+    static let runLength: UInt64 = 1024
+
+    /// The last entry to ask for together with a damaged one.
+    ///
+    /// Reads find damage entry by entry. If it goes on behind what was just repaired, a whole file
+    /// may be lost, and one entry for each tick could take days. Only the first question is that
+    /// long: a replica that lags does not answer it.
+    func lastWanted(with entry: Entry, commit: LogIndex) -> LogIndex {
+        let damage = entry.damage
+        guard entry.attempts == 0, damage.index == damage.last, let lastRepaired,
+            lastRepaired < damage.index, damage.index <= lastRepaired + Self.runLength
+        else { return damage.last }
+        return max(damage.last, min(commit, damage.index + (Self.runLength - 1)))
+    }
 
     /// Puts entries for which everybody was asked often enough behind all others.
     ///

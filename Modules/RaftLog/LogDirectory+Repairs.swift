@@ -6,11 +6,11 @@ import RecordBatch
 /// What is done about damaged entries: they are marked, and written again when another replica has
 /// sent them.
 extension LogDirectory {
-    /// Writes damaged entries again, as another replica has them: one, or a run of lost ones.
+    /// Writes damaged entries again, as another replica has them: one, or a run of them.
     ///
     /// They are taken only if they are the very ones that were appended here: with the checksum
     /// that the running hash covers, or joined to it at both ends. The answer are their rows; none
-    /// if they are others, or were cut meanwhile.
+    /// if they are others, or were cut meanwhile. Of a run only the beginning may be taken.
     ///
     /// - Parameters:
     ///   - haveTerms: whether the log has the terms of these entries at their places. Then they are
@@ -26,6 +26,7 @@ extension LogDirectory {
         guard let store = writer.store(of: group) else { return completion([]) }
         writer.background.run { [self] in
             let found = entries.count == 1 ? find(entries[0].index, in: store) : nil
+            let run = entries.count > 1 ? findRun(of: entries, in: store) : nil
             // Nothing is cut or removed meanwhile.
             writer.segmentStep { [self] writer throws(DiskError) in
                 // The group may have been deleted before this had its turn.
@@ -33,7 +34,11 @@ extension LogDirectory {
                 try writer.flush(store)
                 let rows: [EntryRow]
                 do throws(DiskError) {
-                    rows = try rewrite(entries, haveTerms, found, in: store, writer)
+                    if let run {
+                        rows = try rewrite(run, in: store, writer)
+                    } else {
+                        rows = try rewrite(entries, haveTerms, found, in: store, writer)
+                    }
                 } catch {
                     // They are asked for again.
                     guard error.isOutOfRoom else { throw error }
@@ -81,10 +86,8 @@ extension LogDirectory {
         if let lost = try? reader.filled(with: entries, haveTerms: haveTerms) {
             return try store.rewrite(lost, withRows: true, writer.segments)
         }
-        guard entries.count == 1, let entry = entries.first else {
-            return (try? reader.rows(of: entries)) ?? []
-        }
-        guard let found, let span = reader.view.span(holding: entry.index),
+        guard let found, let entry = entries.first,
+            let span = reader.view.span(holding: entry.index),
             span.id == found.segment,
             let row = found.row.completed(by: entry)
         else { return [] }
@@ -140,6 +143,60 @@ extension LogDirectory {
             }
             return nil
         }
+    }
+}
+
+// MARK: Runs whose rows are whole
+
+extension LogDirectory {
+    /// Entries of one segment that follow each other.
+    private struct FoundRun {
+        let segment: UInt64
+        var rows: [EntryRow] = []
+        /// Those whose payloads have to be written again.
+        var damaged: [LoggedEntry] = []
+    }
+
+    /// Compares entries with their rows, up to where the damaged file is whole again.
+    ///
+    /// - Returns: nil if the row of the first entry is lost, or is that of another entry.
+    /// - Thread: the housekeeper's.
+    private func findRun(of entries: [Entry], in store: GroupStore) -> FoundRun? {
+        var reader = scrubReader(store)
+        reader.takesMissingForDamage = true
+        guard let first = entries.first?.index, let span = reader.view.span(holding: first) else {
+            return nil
+        }
+        let count = min(entries.count, Int(clamping: span.last - first + 1))
+        let stored = (try? reader.stored(from: first, count: count, in: span)) ?? []
+        var run = FoundRun(segment: span.id)
+        for (entry, row) in zip(entries, stored) {
+            guard var row, row.index == entry.index, row.completed(by: entry) == row else { break }
+            let wasMarked = row.flags.remove(.damaged) != nil
+            if wasMarked || (try? reader.payload(of: row, in: span)) == nil {
+                run.damaged.append(LoggedEntry(row: row, payload: entry.payload))
+            } else if row.length > 0, row.isBatch == run.damaged.first?.row.isBatch {
+                break
+            }
+            run.rows.append(row)
+        }
+        return run.rows.isEmpty ? nil : run
+    }
+
+    private func rewrite(
+        _ run: FoundRun,
+        in store: GroupStore,
+        _ writer: LogWriter
+    ) throws(DiskError) -> [EntryRow] {
+        guard let last = run.rows.last, let span = segments(store).view.span(holding: last.index),
+            span.id == run.segment
+        else { return [] }
+        let written = try store.rewrite(run.damaged, withRows: true, writer.segments)
+        if let first = written.first, isStillDamaged(first, in: span, of: store) { return [] }
+        // A payload in the side file may have got another place.
+        var rows = run.rows
+        for row in written { rows[Int(row.index - run.rows[0].index)] = row }
+        return rows
     }
 }
 

@@ -238,20 +238,6 @@ extension SegmentReader {
         return logged
     }
 
-    /// The rows of entries that are whole here after all, since a read had failed by chance; empty
-    /// if one of them is not.
-    func rows(of entries: [Entry]) throws(RaftLogError) -> [EntryRow] {
-        var rows: [EntryRow] = []
-        for entry in entries {
-            guard let span = view.span(holding: entry.index),
-                let row = try stored(from: entry.index, count: 1, in: span)[0],
-                row.term == entry.term, try payload(of: row, in: span) == entry.payload
-            else { return [] }
-            rows.append(row)
-        }
-        return rows
-    }
-
     /// The error for an entry that is lost with those around it: the last one's row has the offsets
     /// of all.
     func lost(_ row: EntryRow, in span: GroupView.Span) -> RaftLogError {

@@ -12,7 +12,7 @@ import Testing
 /// Replicas whose data are damaged: others give back what is missing, and nobody falls silent.
 @Suite struct DamagedReplicaTests {
     /// Three hosts with two groups, in the first of which so many batches are acknowledged.
-    private func cluster(
+    func cluster(
         _ count: Int,
         segmentBytes: Int = HostCluster.options.segmentBytesMax
     ) throws -> (HostCluster, leader: HostCluster.Host) {
@@ -45,7 +45,7 @@ import Testing
     }
 
     /// Spoils bytes of the oldest segment of the first group.
-    private func damage(
+    func damage(
         _ host: HostCluster.Host,
         _ ending: String,
         at place: Int = 100,
@@ -64,7 +64,7 @@ import Testing
     }
 
     /// Ends all processes and lets a checkpoint vouch for what their segments hold.
-    private func killAll(_ cluster: HostCluster) throws {
+    func killAll(_ cluster: HostCluster) throws {
         for host in cluster.hosts { cluster.kill(host) }
         for host in cluster.hosts {
             try cluster.start(host)
@@ -74,7 +74,7 @@ import Testing
     }
 
     /// All replicas have the same entries again, and nobody is suspect.
-    private func expectWhole(_ cluster: HostCluster, _ count: Int) {
+    func expectWhole(_ cluster: HostCluster, _ count: Int) {
         let isWhole = cluster.run(ticks: 600) {
             cluster.hosts.allSatisfy { host in
                 guard let replica = cluster.replica(host) else { return false }
