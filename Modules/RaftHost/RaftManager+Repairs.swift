@@ -237,6 +237,9 @@ extension RaftManager {
             first < $0.damage.index && $0.damage.last <= last.index
         }
         replica.repairs.lastRepaired = last.index
+        if last.index > damage.last {
+            replica.repairs.expectsMoreUntil = ticks + Repairs.nextRunTicks
+        }
         metrics.entriesRepaired.add(rows.count)
         if damageLines.names(rows.count, repairedEntriesOf: replica.id) {
             LogLines.entriesRepaired(replica, rows, from: node, logger)

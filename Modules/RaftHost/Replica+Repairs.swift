@@ -29,6 +29,8 @@ struct Repairs {
     var leftBehind: LogIndex?
     /// The entry that was repaired last.
     var lastRepaired: LogIndex?
+    /// Until this tick more damage is expected, since a run was repaired a moment ago.
+    var expectsMoreUntil: UInt64 = 0
     /// The state with which the log begins, if it is damaged.
     var firstState: FirstStateRepair?
     /// Whether the start found no whole state, and went on with a blank one.
@@ -66,6 +68,8 @@ struct Repairs {
 
     /// So many entries are asked for together where damage seems to go on.
     static let runLength: UInt64 = 1024
+    /// Within so many ticks after the repair of such a run, reads find the next one.
+    static let nextRunTicks: UInt64 = 20
 
     /// The last entry to ask for together with a damaged one.
     ///
@@ -119,6 +123,7 @@ extension Replica {
     /// Whether anything in this replica's log cannot be read, though nobody may have it any more.
     public var lacksEntries: Bool {
         isDamaged || isBaseDamaged || repairs.hidesEntries
+            || manager.ticks < repairs.expectsMoreUntil
             || repairs.told.keys.contains { $0 >= log.firstIndex }
     }
 

@@ -12,5 +12,8 @@ extension DamagedReplicaTests {
         for host in cluster.hosts { try cluster.start(host) }
         expectWhole(cluster, 1_500)
         #expect(leader.registry.value(.raftEntriesRepaired) ?? 0 >= 1_400)
+        // It does not count as sound between two runs, nor right after the last one.
+        #expect(cluster.replica(leader)?.lacksEntries == true)
+        #expect(cluster.run(ticks: 30) { cluster.replica(leader)?.lacksEntries == false })
     }
 }
