@@ -8,6 +8,8 @@ public enum InterBrokerCodingError: Error, Equatable, Sendable, CustomStringConv
     case notJSON
     /// The text is nested too deeply, so it was not decoded.
     case refused(JSONNestingError)
+    /// The text has a long row of combining marks, so it was not decoded.
+    case tooManyMarks
     /// A field is missing; its JSON name.
     case missingField(String)
     /// A field has a value of the wrong type or out of range; its JSON name.
@@ -22,6 +24,7 @@ public enum InterBrokerCodingError: Error, Equatable, Sendable, CustomStringConv
         switch self {
         case .notJSON: "not JSON"
         case .refused(let error): error.description
+        case .tooManyMarks: "more than \(CombiningMarks.inRowMax) combining marks in a row"
         case .missingField(let name): "missing field: \(name)"
         case .invalidField(let name): "invalid field: \(name)"
         case .numberOutOfRange: "number out of range"
@@ -47,6 +50,15 @@ public enum InterBrokerJSON {
         } catch {
             throw .notJSON
         }
+    }
+
+    /// Reads the common fields of a request, which anybody may have sent.
+    public static func header(
+        of bytes: ByteBuffer
+    ) throws(InterBrokerCodingError) -> RequestHeader {
+        let isCheap = bytes.withUnsafeReadableBytes { CombiningMarks.areFew(in: $0) }
+        guard isCheap else { throw .tooManyMarks }
+        return try decode(RequestHeader.self, from: bytes)
     }
 
     /// Writes a value with sorted keys.

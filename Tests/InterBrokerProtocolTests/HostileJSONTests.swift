@@ -7,7 +7,7 @@ import Testing
 /// Texts that a decoder must survive, whoever sends them.
 @Suite struct HostileJSONTests {
     private func decode(_ text: [UInt8]) throws(InterBrokerCodingError) -> RequestHeader {
-        try InterBrokerJSON.decode(RequestHeader.self, from: ByteBuffer(bytes: text))
+        try InterBrokerJSON.header(of: ByteBuffer(bytes: text))
     }
 
     private func error(_ text: String) -> InterBrokerCodingError? {
@@ -37,6 +37,22 @@ import Testing
         }
         // A quote that is closed again hides nothing.
         #expect(error(#"["\\","# + brackets) == .refused(.tooDeep))
+    }
+
+    @Test func `a long row of combining marks is refused before it is decoded`() {
+        for mark in ["\u{301}", "\u{F73}", "\\u0316", "\\ud834\\udd65"] {
+            let row = String(repeating: mark, count: 129)
+            #expect(error(#"{"a\#(row)":1}"#) == .tooManyMarks)
+            #expect(error(#"{"cluster_id":"","sender_role":"b\#(row)"}"#) == .tooManyMarks)
+        }
+    }
+
+    @Test func `long texts without such a row are decoded`() {
+        let longest = "a" + String(repeating: "\u{301}", count: 128)
+        for part in [longest, "\u{4E2D}", "\\u0001", "\\\\u0301", "\\n"] {
+            let value = String(repeating: part, count: 200)
+            #expect(error(#"{"x":"\#(value)"}"#) == .missingField("cluster_id"))
+        }
     }
 
     @Test func `another encoding hides no brackets`() {

@@ -260,7 +260,7 @@ final class ListenerShared: Sendable {
     /// Reads the common fields of a request, before its sender is known.
     func readHeader(of frame: RequestFrame) async throws(InterBrokerCodingError) -> RequestHeader {
         guard frame.body.readableBytes > Self.shortBytesMax else {
-            return try InterBrokerJSON.decode(RequestHeader.self, from: frame.body)
+            return try InterBrokerJSON.header(of: frame.body)
         }
         return try await longRequests.readHeader(of: frame)
     }
@@ -432,6 +432,6 @@ final class ListenerShared: Sendable {
 /// Reads long requests one after the other, so that strangers can keep only one thread busy.
 private actor LongRequestReader {
     func readHeader(of frame: RequestFrame) throws(InterBrokerCodingError) -> RequestHeader {
-        try InterBrokerJSON.decode(RequestHeader.self, from: frame.body)
+        try InterBrokerJSON.header(of: frame.body)
     }
 }
