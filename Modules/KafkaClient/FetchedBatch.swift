@@ -104,16 +104,19 @@ public struct FetchedBatch: Sendable {
 
     /// Gives the records that were asked for to `body`, one at a time.
     ///
-    /// - Parameter bytesMax: the most that they may take when decompressed.
+    /// - Parameters:
+    ///   - bytesMax: the most that they may take when decompressed.
+    ///   - headersMax: further headers of a record are left out.
     /// - Returns: false if they take more; `body` has then got none.
     /// - Throws: as ``records()`` does.
     public func forEachRecord(
         bytesMax: Int,
+        headersMax: Int = .max,
         _ body: (FetchedRecord) -> Void
     ) throws(KafkaClientError) -> Bool {
         guard hasRecords else { return true }
         guard let plain = try decompressed(bytesMax: bytesMax) else { return false }
-        var iterator = RecordIterator(plain, count: header.recordCount)
+        var iterator = RecordIterator(plain, count: header.recordCount, headersMax: headersMax)
         while let record = iterator.next() {
             let found = fetched(record)
             if found.offset >= start { body(found) }

@@ -48,6 +48,7 @@ public struct RecordIterator: IteratorProtocol {
     private let bytes: [UInt8]
     private var position = 0
     private var remaining: Int32
+    private let headersMax: Int
     /// Whether the bytes ended early or were not records.
     public private(set) var isDamaged = false
 
@@ -55,7 +56,11 @@ public struct RecordIterator: IteratorProtocol {
     public var hasRest: Bool { position < bytes.count }
 
     /// Reads `count` records from the bytes behind a batch's header.
-    public init(_ bytes: [UInt8], count: Int32) {
+    ///
+    /// - Parameter headersMax: further headers of a record are left out. Each takes up to twenty
+    ///   times more memory than it has bytes.
+    public init(_ bytes: [UInt8], count: Int32, headersMax: Int = .max) {
+        self.headersMax = headersMax
         self.bytes = bytes
         self.remaining = count
     }
@@ -65,13 +70,17 @@ public struct RecordIterator: IteratorProtocol {
         guard remaining > 0, !isDamaged else { return nil }
         remaining -= 1
         var position = self.position
-        let record = bytes.withUnsafeBytes { Self.read($0, at: &position) }
+        let record = bytes.withUnsafeBytes { Self.read($0, at: &position, headersMax) }
         self.position = position
         if record == nil { isDamaged = true }
         return record
     }
 
-    private static func read(_ bytes: UnsafeRawBufferPointer, at position: inout Int) -> Record? {
+    private static func read(
+        _ bytes: UnsafeRawBufferPointer,
+        at position: inout Int,
+        _ headersMax: Int
+    ) -> Record? {
         guard let length = Varint.read(bytes, at: &position), length >= 0,
             length <= Int64(bytes.count - position)
         else { return nil }
@@ -92,7 +101,9 @@ public struct RecordIterator: IteratorProtocol {
             guard let name = readBytes(inner, at: &position), let name,
                 let content = readBytes(inner, at: &position)
             else { return nil }
-            headers.append(Record.Header(key: name, value: content))
+            if headers.count < headersMax {
+                headers.append(Record.Header(key: name, value: content))
+            }
         }
         guard position == end else { return nil }
         return Record(

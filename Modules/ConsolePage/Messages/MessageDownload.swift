@@ -30,7 +30,7 @@ struct MessageDownload {
         var bytes: [UInt8]?
         if let batch = try await client.peek([(name, offset)], bytesMax: 1)[name]?.get().first {
             let limit = max(MessageReader.batchBytesMax, batch.bytes.readableBytes)
-            let fits = try batch.forEachRecord(bytesMax: limit) {
+            let fits = try batch.forEachRecord(bytesMax: limit, headersMax: 0) {
                 if $0.offset == offset { bytes = part == .value ? $0.value : $0.key }
             }
             guard fits else { throw PageFailure(422, MessageReader.tooLarge(batch)) }

@@ -37,6 +37,8 @@ struct MessageReader {
 
     /// The most bytes that the records of a compressed batch may take.
     static let batchBytesMax = 16 << 20
+    /// So many headers of a message are read: millions would take half a gigabyte of memory.
+    private static let headersMax = 1_000
     private static let windowMax: Int64 = 1 << 40
     /// What is left of the work that one request may cause, in bytes that are decoded.
     var bytesLeft = 32 << 20
@@ -156,9 +158,12 @@ struct MessageReader {
         guard batch.header.baseOffset.rawValue < range.upperBound else { return [] }
         let size = batch.bytes.readableBytes
         var kept = CircularBuffer<FetchedRecord>()
-        var (count, plainBytes) = (0, 0)
+        var (count, plainBytes, isCut) = (0, 0, false)
         do {
-            let fits = try batch.forEachRecord(bytesMax: max(Self.batchBytesMax, size)) { record in
+            let limit = max(Self.batchBytesMax, size)
+            let fits = try batch.forEachRecord(bytesMax: limit, headersMax: Self.headersMax) {
+                record in
+                if record.headers.count == Self.headersMax { isCut = true }
                 plainBytes += 16 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
                 for header in record.headers {
                     plainBytes += 16 + header.key.count + (header.value?.count ?? 0)
@@ -174,6 +179,9 @@ struct MessageReader {
             if !fits {
                 plainBytes = Self.batchBytesMax
                 note(Self.tooLarge(batch))
+            } else if isCut {
+                plainBytes = Self.batchBytesMax
+                note("Only the first \(Self.headersMax) headers of a message are read and counted.")
             }
         } catch {
             plainBytes = Self.batchBytesMax
