@@ -84,6 +84,7 @@ public enum KafkaError: Int16, Error, Sendable, CaseIterable {
     case resourceNotFound = 91
     case duplicateResource = 92
     case unacceptableCredential = 93
+    case invalidUpdateVersion = 95
     case featureUpdateFailed = 96
     case unknownTopicID = 100
     case brokerIDNotRegistered = 102

@@ -58,7 +58,7 @@ enum FeatureHandlers {
         }
         guard update.feature == FeatureLevel.featureName else {
             throw Failure(
-                error: .invalidRequest,
+                error: .invalidUpdateVersion,
                 message: "the only feature is \(FeatureLevel.featureName)"
             )
         }

@@ -45,7 +45,7 @@ import Testing
         let refused = try await update(client, level: 3)
         #expect(refused.errorCode == KafkaError.featureUpdateFailed.rawValue)
         #expect(refused.errorMessage == "not yet" && refused.results.first?.errorCode == 96)
-        #expect(try await update(client, feature: "metadata.version").errorCode == 42)
+        #expect(try await update(client, feature: "metadata.version").errorCode == 95)
         #expect(try await update(client, type: 2).errorCode == 96)
         try await broker.stop()
     }
