@@ -182,6 +182,9 @@ extension ClientMemory {
         waiting.append(connection)
     }
 
+    /// Whether this is the one connection that may go on while memory is short.
+    func isFavored(_ connection: KafkaConnection) -> Bool { connection === favored }
+
     /// The connection has finished its request, or is closed: another one may be favored.
     func finished(_ connection: KafkaConnection) {
         if connection === favored { favored = nil }

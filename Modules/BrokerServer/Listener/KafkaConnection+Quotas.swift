@@ -67,6 +67,8 @@ extension KafkaConnection {
         guard let header = try? RequestHeader(reading: &reader),
             let wait = share(of: header.clientID ?? "").produce?.use(0, at: now), wait > .zero
         else { return false }
+        // Its request is whole. As the favored connection it would be closed for its silence.
+        broker.memory.finished(self)
         mute(until: now + min(wait, Self.firstProduceWaitMax))
         return true
     }

@@ -234,7 +234,7 @@ extension Partition: StateMachine {
         highWatermark = row.nextOffset
         if row.isBatch, !row.flags.contains(.lost) {
             history.append(row)
-            // The messages that came with it are in the note before it, and are not lost.
+            // The note before it still counts: it may hold delayed messages of the same produce.
             delays?.takeBatch(row, checksum: delays?.held.awaitedChecksum)
         }
         return true
