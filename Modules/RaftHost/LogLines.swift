@@ -295,6 +295,16 @@ enum LogLines {
         )
     }
 
+    static func rowsRestored(_ replica: Replica, _ path: String, _ logger: Logger) {
+        logger.warning(
+            """
+            The index \(path) of Raft group \(replica.id) was missing or cut short. It is made \
+            again from its records, and none of them is lost
+            """,
+            metadata: metadata(replica, .entryMended)
+        )
+    }
+
     static func entriesRepaired(
         _ replica: Replica,
         _ rows: [EntryRow],

@@ -33,6 +33,7 @@ extension RaftManager {
             for change in replayed.changes { replica.applyConfChange(change) }
             for entry in log.damagedEntries + replayed.damaged + known { replica.noteDamage(entry) }
             if let damage = log.baseDamage { replica.noteBaseDamage(damage) }
+            for path in log.restoredFiles { LogLines.rowsRestored(replica, path, logger) }
             start(replica)
             scrubIfFilesAreMissing(replica.id)
             // A process may have ended before it had done this.

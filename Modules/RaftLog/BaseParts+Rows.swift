@@ -73,18 +73,19 @@ extension BaseParts {
 }
 
 extension Recovery {
-    /// Finds the base with which a group's log begins; an only copy gets missing rows back.
-    func base(of folded: FoldedGroup, in path: String) throws(RaftLogError) -> LogBase {
+    /// Gives a store the base with which its log begins; an only copy gets missing rows back.
+    func loadBase(of folded: FoldedGroup, into store: GroupStore) throws(RaftLogError) {
         let (start, identity) = (folded.state.start, folded.state.identity)
-        let found = try LogBase.load(before: start, identity, in: path, files)
-        let parts = BaseParts(directory: found.directory, identity: identity, files: files)
-        guard folded.isSoleVoter, parts.mayLackRows(of: found) else { return found }
-        let own = RecoveryProgress(say: progress.note)
-        let cluster = directory.cluster ?? ClusterID(.zero)
-        let written = try parts.restoreRows(upTo: start.nextOffset, cluster, read: own.readBase)
-        for file in written {
-            progress.note("\(file) was missing or cut short, and is made again from its records")
+        var base = try LogBase.load(before: start, identity, in: store.directory, files)
+        let parts = BaseParts(directory: base.directory, identity: identity, files: files)
+        if folded.isSoleVoter, parts.mayLackRows(of: base) {
+            store.restoredFiles = try parts.restoreRows(
+                upTo: start.nextOffset,
+                directory.cluster ?? ClusterID(.zero),
+                read: RecoveryProgress(say: progress.note).readBase
+            )
+            base = try LogBase.load(before: start, identity, in: store.directory, files)
         }
-        return try LogBase.load(before: start, identity, in: path, files)
+        store.recovered(base)
     }
 }

@@ -30,6 +30,8 @@ public final class GroupLog {
     /// Whether files with batches were missing at the start, or shorter than they should be:
     /// reading the log tells what is lost.
     public var lacksFiles: Bool { store.lacksFiles }
+    /// The files of rows of its compacted records that the start has written again.
+    public var restoredFiles: [String] { store.restoredFiles }
 
     /// The place before the first entry.
     private(set) var start: LogPoint

@@ -45,6 +45,8 @@ final class GroupStore: @unchecked Sendable {
     /// Whether recovery has missed files with batches, or parts of them: what they held is not
     /// looked through there.
     var lacksFiles = false
+    /// The files of its base that the start has written again.
+    var restoredFiles: [String] = []
 
     // The segments' side.
     /// Whether the group's directory exists.

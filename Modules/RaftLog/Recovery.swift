@@ -283,7 +283,7 @@ struct Recovery {
         do {
             let store = try believed(folded, path)
             store.referredSegments = Set(folded.entries.lazy.compactMap(\.segment))
-            if folded.state.hasBase { store.recovered(try base(of: folded, in: path)) }
+            if folded.state.hasBase { try loadBase(of: folded, into: store) }
             var folded = folded
             try checkReferences(&folded.entries, in: path)
             if folded.entries.contains(where: { !$0.isWhole }) {

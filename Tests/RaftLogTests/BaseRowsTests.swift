@@ -73,6 +73,7 @@ import Testing
         }
         let again = try Harness(harness.files)
         #expect(again.files.contents(of: path)?.count == rows.count)
+        #expect(again.groups[1001]?.restoredFiles == [path])
         #expect(try again.readRecords() == records)
         try again.fillKeyed(segments: 2, from: 5, try #require(again.groups[1001]))
         let left = CleaningTests.cleaned(try again.readRecords())
