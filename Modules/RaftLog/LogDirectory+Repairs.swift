@@ -15,7 +15,8 @@ extension LogDirectory {
     /// - Parameters:
     ///   - haveTerms: whether the log has the terms of these entries at their places. Then they are
     ///     the right ones, by Raft's log matching, and the first part of a run of lost ones is
-    ///     taken, too. The hash is compared when the last part comes.
+    ///     taken, too. The hash is compared when the last part comes. A run whose rows are whole
+    ///     is taken only then.
     ///   - completion: called on the segments' thread.
     public func repair(
         _ group: RaftGroupID,
@@ -26,7 +27,8 @@ extension LogDirectory {
         guard let store = writer.store(of: group) else { return completion([]) }
         writer.background.run { [self] in
             let found = entries.count == 1 ? find(entries[0].index, in: store) : nil
-            let run = entries.count > 1 ? findRun(of: entries, in: store) : nil
+            // Segments may still hold entries that the log has replaced: only the terms tell.
+            let run = entries.count > 1 && haveTerms ? findRun(of: entries, in: store) : nil
             // Nothing is cut or removed meanwhile.
             writer.segmentStep { [self] writer throws(DiskError) in
                 // The group may have been deleted before this had its turn.

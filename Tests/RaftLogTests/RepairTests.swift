@@ -60,6 +60,23 @@ import Testing
         #expect(harness.failure.value == nil)
     }
 
+    /// The rows of a repair replace those in memory, which may be ahead of the segments.
+    @Test func `a run is taken only if the log still has its terms`() throws {
+        let (harness, entries) = try started()
+        try harness.close()
+        let again = try Harness(harness.files)
+        for batch in 2...3 {
+            again.files.flipBit(of: try path(".log", again), at: (batch * 100 + 80) * 8)
+        }
+        let run = Array(entries[3...])
+        #expect(repair(again, run) == [])
+        let rows = Box<[EntryRow]>()
+        again.directory.repair(1001, run, haveTerms: true) { rows.set($0) }
+        again.run()
+        #expect(rows.value?.map(\.index) == [4, 5])
+        #expect(try again.readAll(#require(again.groups[1001])) == entries)
+    }
+
     @Test func `entries of a block that cannot be read are repaired one by one`() throws {
         let (harness, entries) = try started()
         harness.files.breakSector(of: try path(".log", harness), at: 450)
