@@ -36,6 +36,8 @@ extension Replica {
     }
 
     /// Lets the files go that hold nothing that is still wanted.
+    ///
+    /// A state machine must not call this while it applies an entry: its state may be saved.
     public func forgetRecords() { manager.forgetRecords(of: self) }
 
     /// The last applied entry that the state machine will not read again.
@@ -69,9 +71,14 @@ extension Replica {
             unsaved.count >= manager.options.stateEntries
                 || unsaved.bytes >= manager.options.stateEntryBytes,
             log.keepsRecords,
-            unsaved.bytes >= UnsavedEntries.bytesPerStateByte * unsaved.stateBytes,
-            let row = log.row(at: applied), !row.flags.contains(.lost)
+            unsaved.bytes >= UnsavedEntries.bytesPerStateByte * unsaved.stateBytes
         else { return nil }
+        return appliedRow
+    }
+
+    /// The row of the last applied entry; nil if it is lost, or is not in memory.
+    var appliedRow: EntryRow? {
+        guard let row = log.row(at: applied), !row.flags.contains(.lost) else { return nil }
         return row
     }
 

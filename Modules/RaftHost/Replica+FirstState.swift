@@ -36,9 +36,7 @@ extension Replica {
         if repairs.firstState == nil { manager.damagedFirstStates.append(self) }
         repairs.firstState = FirstStateRepair(index: log.firstIndex - 1)
         // With what is in memory, the next start does not need the damaged one.
-        if applied >= log.firstIndex, let row = log.row(at: applied), !row.flags.contains(.lost) {
-            saveState(after: row)
-        }
+        if applied >= log.firstIndex, let row = appliedRow { saveState(after: row) }
     }
 
     /// Whether a replica that lags may still get a whole state, from here or from another leader.

@@ -206,6 +206,9 @@ extension Replica {
     /// Otherwise no other replica could be filled until their whole segment has gone. The files
     /// stay as they are, so the next start finds the damage and does the same. A replica that lacks
     /// the beginning gets a blank state.
+    ///
+    /// This is also called while a trim is applied. The saved state then includes that trim, and a
+    /// start applies it again, which changes nothing. With any other entry that would be wrong.
     func leaveDeletedDamageBehind() {
         guard isDamaged || !repairs.told.isEmpty, !isSuspect, !log.hasCleanedRecords else { return }
         let (first, dispensable) = (stateMachine.firstOffset, lastDispensableEntry)
@@ -220,7 +223,8 @@ extension Replica {
         else { return }
         repairs.leftBehind = damage.last
         // The next start must not need the entry: it would wait for others to give it back.
-        if let row = log.row(at: applied), !row.flags.contains(.lost) { saveState(after: row) }
+        // The end of a segment has its state already, and the log may be about to begin with it.
+        if let row = appliedRow, !row.flags.contains(.endsSegment) { saveState(after: row) }
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
         directory.hideEntries(of: id, through: damage.last) { _ in

@@ -1,4 +1,7 @@
+import Model
+import Raft
 import RaftHost
+import RaftLog
 import Telemetry
 import Testing
 
@@ -15,5 +18,29 @@ extension DamagedReplicaTests {
         // It does not count as sound between two runs, nor right after the last one.
         #expect(cluster.replica(leader)?.lacksEntries == true)
         #expect(cluster.run(ticks: 30) { cluster.replica(leader)?.lacksEntries == false })
+    }
+
+    @Test func `the state at a segment's end is not saved again for deleted damage`() throws {
+        let cluster = HostCluster(hosts: 1)
+        (cluster.keepsRecords, cluster.toleratesLoss) = (true, true)
+        try cluster.startGroup()
+        let host = try #require(cluster.waitForLeader())
+        for count in [8, 2] { try produce(count, cluster, host) }
+        try killAll(cluster)
+        try damage(host, ".log", at: 2500, count: 10)
+        try cluster.start(host)
+        try #require(cluster.waitForLeader() != nil)
+        let replica = try #require(cluster.replica(host))
+        let machine = try #require(host.machines[1001])
+        var isEnded = false
+        replica.propose(.endSegment(time: 1)) { _ in isEnded = true }
+        #expect(cluster.run { isEnded })
+        #expect(replica.lacksEntries)
+        let stateCount = machine.stateCount
+        machine.hasBlankState = true
+        machine.firstOffset = 3
+        replica.forgetRecords()
+        #expect(cluster.run { !replica.lacksEntries })
+        #expect(machine.stateCount == stateCount)
     }
 }

@@ -29,7 +29,7 @@ import Testing
         return (cluster, leader)
     }
 
-    private func produce(
+    func produce(
         _ count: Int,
         _ cluster: HostCluster,
         _ leader: HostCluster.Host
