@@ -446,7 +446,7 @@ enum BrokerLogLines {
         )
     }
 
-    static func metadataCopyCut(
+    static func metadataCopyDamaged(
         _ path: String,
         _ version: MetadataVersion,
         _ reason: String,

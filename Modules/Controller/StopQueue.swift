@@ -85,7 +85,7 @@ struct StopQueue {
             func isLive(_ node: NodeID) -> Bool {
                 run(node.owner) != nil && going[node.owner] == nil
             }
-            // Who cannot write itself need not wait for others that cannot.
+            // A daemon whose own writes hang does not wait for others with the same fault.
             let lacking = group.members.votersMissed(whenStopping: node, isLive: isLive) {
                 hanging.contains($0.owner) && !hanging.contains(id)
             }

@@ -77,8 +77,8 @@ extension RaftManager {
 
     /// Whether a start goes on without a damaged entry, since nobody will give it back.
     ///
-    /// Learners may have an entry that is newly damaged. If damage was `known` before this start,
-    /// they have had their chance, and an only voter that waits for them would never lead.
+    /// Learners may have an entry that is newly damaged. But they were not filled beyond damage
+    /// that was `known` before this start, so an only voter that waited for them would never lead.
     private static func isLost(
         _ entry: DamagedEntry,
         in log: GroupLog,

@@ -68,14 +68,14 @@ struct Repairs {
 
     /// So many entries are asked for together where damage seems to go on.
     static let runLength: UInt64 = 1024
-    /// Within so many ticks after the repair of such a run, reads find the next one.
+    /// For so many ticks after such a run the replica counts as damaged: reads may find more.
     static let nextRunTicks: UInt64 = 20
 
     /// The last entry to ask for together with a damaged one.
     ///
     /// Reads find damage entry by entry. If it goes on behind what was just repaired, a whole file
-    /// may be lost, and one entry for each tick could take days. Only the first question is that
-    /// long: a replica that lags does not answer it.
+    /// may be lost, and one entry for each tick could take days. Only the first attempt asks for a
+    /// run, since a replica that lacks its end does not answer at all.
     func lastWanted(with entry: Entry, commit: LogIndex) -> LogIndex {
         let damage = entry.damage
         guard entry.attempts == 0, damage.index == damage.last, let lastRepaired,

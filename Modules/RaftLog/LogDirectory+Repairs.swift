@@ -178,6 +178,7 @@ extension LogDirectory {
             if wasMarked || (try? reader.payload(of: row, in: span)) == nil {
                 run.damaged.append(LoggedEntry(row: row, payload: entry.payload))
             } else if row.length > 0, row.isBatch == run.damaged.first?.row.isBatch {
+                // A whole payload in the same file ends the damage. Batches have their own file.
                 break
             }
             run.rows.append(row)

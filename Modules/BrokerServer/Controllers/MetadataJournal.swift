@@ -78,7 +78,7 @@ public final class MetadataJournal {
             let content = try MetadataJournalContent(of: file)
             guard content.metadata.clusterID == cluster else { return nil }
             if let damage = content.damage {
-                BrokerLogLines.metadataCopyCut(path, content.metadata.version, damage, logger)
+                BrokerLogLines.metadataCopyDamaged(path, content.metadata.version, damage, logger)
                 // The file stays until the next change replaces it: another start, or a recovery of
                 // the controllers, must see the damage, too.
                 wasReadInPart = true

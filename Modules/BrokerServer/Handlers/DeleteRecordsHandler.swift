@@ -7,6 +7,7 @@ import NIOCore
 /// DeleteRecords: has partitions forget their records before an offset.
 ///
 /// It is answered when the command is committed; each replica obeys when it applies it.
+/// A partition of an internal topic takes it only while it is damaged, and ignores the offset.
 enum DeleteRecordsHandler {
     /// The longest wait, whatever the request asks for; milliseconds.
     private static let timeoutMax: Int32 = 60_000

@@ -37,7 +37,7 @@ extension KafkaConnection {
 
     /// Dispatches a frame, unless it is wide and has to wait: then the answer is false.
     func dispatchInTurn(_ frame: ByteBuffer) -> Bool {
-        // All that lack memory wait for the favored connection, and there is only one in a tick.
+        // The favored connection needs no turn: all connections that lack memory wait for it.
         guard isWide(frame), wideTurn.take() != .granted, !broker.memory.isFavored(self) else {
             dispatch(frame)
             return true

@@ -12,7 +12,7 @@ final class WideTurns {
     static let requestBytesMin = 8 << 10
     /// With so many partitions a fetch is wide, however short its request is.
     static let partitionsMin = 256
-    /// By how much the work may be ahead of its share.
+    /// Wide requests may overdraw their half of the time by this much before they wait.
     private static let burst = TimeAmount.milliseconds(10)
     /// No work counts for more than this: the whole process may have stood still.
     private static let costMax = TimeAmount.milliseconds(100)
@@ -21,7 +21,7 @@ final class WideTurns {
 
     private let eventLoop: any EventLoop
     private var waiting = AddressQueue<() -> Void>()
-    /// When everybody else will have had as much time as this work has taken.
+    /// When other work will have had as much time as wide requests have taken.
     private var evenAt = NIODeadline.distantPast
     private var isTurnScheduled = false
 
