@@ -85,7 +85,21 @@ extension Replica {
     /// Saves the state as it is now, after the last applied entry.
     func saveState(after row: EntryRow) {
         unsaved.begin()
+        if lacksEntries || repairs.leftBehind != nil || isFirstStateDamaged {
+            // The next start cannot do without this state.
+            storeCommit(through: row.index)
+        }
         save(stateMachine.captureState(), after: row)
+    }
+
+    /// Lets a start after a crash know that an applied entry is committed.
+    ///
+    /// A start ignores states beyond the stored commit index, and that index alone is not written
+    /// while the group is idle. So the members are stored again: their entry counts as committed.
+    func storeCommit(through index: LogIndex) {
+        guard log.keepsRecords, index > log.confIndex, !isSuspect, !isStopped else { return }
+        manager.store(log.confState, at: index, of: self)
+        manager.scheduleFlush()
     }
 
     /// Saves the state that there was after an entry.

@@ -223,6 +223,7 @@ extension Replica {
         else { return }
         repairs.leftBehind = damage.last
         // The next start must not need the entry: it would wait for others to give it back.
+        storeCommit(through: applied)
         // The end of a segment has its state already, and the log may be about to begin with it.
         if let row = appliedRow, !row.flags.contains(.endsSegment) { saveState(after: row) }
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)

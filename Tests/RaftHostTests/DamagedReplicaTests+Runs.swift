@@ -43,4 +43,38 @@ extension DamagedReplicaTests {
         #expect(cluster.run { !replica.lacksEntries })
         #expect(machine.stateCount == stateCount)
     }
+
+    /// Three replicas that have left the same damaged entry behind.
+    private func clusterWithDeletedDamage() throws -> HostCluster {
+        let cluster = HostCluster()
+        (cluster.keepsRecords, cluster.readsHeadersOnly) = (true, true)
+        try cluster.startGroup()
+        let first = try #require(cluster.waitForLeader())
+        for count in [8, 2] { try produce(count, cluster, first) }
+        try killAll(cluster)
+        for host in cluster.hosts {
+            try damage(host, ".log", at: 2500, count: 10)
+            try cluster.start(host)
+        }
+        try #require(cluster.waitForLeader() != nil)
+        for host in cluster.hosts {
+            #expect(!canRead(2, cluster, host))
+            host.machines[1001]?.hasBlankState = true
+            host.machines[1001]?.firstOffset = 3
+        }
+        for host in cluster.hosts {
+            #expect(cluster.run(ticks: 300) { cluster.replica(host)?.lacksEntries == false })
+        }
+        return cluster
+    }
+
+    @Test func `a start after a crash begins behind deleted damage`() throws {
+        let cluster = try clusterWithDeletedDamage()
+        for host in cluster.hosts { cluster.kill(host) }
+        for host in cluster.hosts {
+            try cluster.start(host)
+            let machine = try #require(host.machines[1001])
+            #expect(machine.restored > 10)
+        }
+    }
 }

@@ -251,7 +251,7 @@ import Testing
     }
 
     /// Reads one record's batch from a host's disk, as for a consumer; whether that succeeds.
-    private func canRead(_ offset: Int, _ cluster: HostCluster, _ host: HostCluster.Host) -> Bool {
+    func canRead(_ offset: Int, _ cluster: HostCluster, _ host: HostCluster.Host) -> Bool {
         let directory = host.manager?.directory
         let answer = Mutex<Result<ByteBuffer, RaftLogError>?>(nil)
         let from = Offset(Int64(offset))
