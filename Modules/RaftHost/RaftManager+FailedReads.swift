@@ -107,6 +107,11 @@ extension RaftManager {
     /// Tries a failed read again, and keeps the leadership away while it fails; done at every tick.
     func tickFailedRead(of replica: Replica) {
         guard let read = replica.failedRead else { return }
+        if case .entry(let index) = read.place, index < replica.log.firstIndex {
+            // The entry was left behind. It stays damaged in its file, but nobody needs it.
+            replica.failedRead = nil
+            return
+        }
         if read.holdsUpReaders, ticks >= read.nextHandover, replica.leadership.isLeader,
             let successor = ableSuccessor(of: replica)
         {

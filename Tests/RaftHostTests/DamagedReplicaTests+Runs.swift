@@ -68,6 +68,13 @@ extension DamagedReplicaTests {
         return cluster
     }
 
+    @Test func `deleted damage does not count as a failing read`() throws {
+        let cluster = try clusterWithDeletedDamage()
+        for host in cluster.hosts {
+            #expect(cluster.run { cluster.replica(host)?.failsToRead == false })
+        }
+    }
+
     @Test func `a start after a crash begins behind deleted damage`() throws {
         let cluster = try clusterWithDeletedDamage()
         for host in cluster.hosts { cluster.kill(host) }
