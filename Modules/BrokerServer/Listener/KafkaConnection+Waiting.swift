@@ -35,14 +35,15 @@ extension KafkaConnection {
     /// How far a request is that ``WideTurns`` has made wait.
     enum WideTurn { case awaited, granted }
 
-    /// Dispatches a frame, unless it is wide and has to wait: then the answer is false.
+    /// Dispatches a frame, unless it has to wait for its turn: then the answer is false.
     func dispatchInTurn(_ frame: ByteBuffer) -> Bool {
         // The favored connection needs no turn: all connections that lack memory wait for it.
-        guard isWide(frame), wideTurn.take() != .granted, !broker.memory.isFavored(self) else {
+        guard let turns = turnsNeeded(by: frame), wideTurn.take() != .granted,
+            !broker.memory.isFavored(self)
+        else {
             dispatch(frame)
             return true
         }
-        let turns = broker.shard.wideTurns
         if turns.runNow({ dispatch(frame) }) { return true }
         wideTurn = .awaited
         turns.runLater(for: peer) { [weak self] in
@@ -53,6 +54,16 @@ extension KafkaConnection {
             if wideTurn == .granted { wideTurn = nil }
         }
         return false
+    }
+
+    /// The turns that a request has to take; nil if it never waits for one.
+    private func turnsNeeded(by frame: ByteBuffer) -> WideTurns? {
+        if isWide(frame) { return broker.shard.wideTurns }
+        let key: Int16? = frame.getInteger(at: frame.readerIndex)
+        // An election that names no partition looks at all of them.
+        if key == ApiKey.electLeaders.rawValue { return broker.shard.listTurns }
+        guard hasLongAnswer(frame), !KafkaRequests.fetchesRecords(key) else { return nil }
+        return broker.shard.listTurns
     }
 
     private func isWide(_ frame: ByteBuffer) -> Bool {

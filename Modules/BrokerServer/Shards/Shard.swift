@@ -31,6 +31,10 @@ final class Shard {
     let purgatory: FetchPurgatory
     /// Requests that name very many things, and wait for their turn.
     private(set) lazy var wideTurns = WideTurns(eventLoop: eventLoop)
+    /// Short requests that may list very many things.
+    ///
+    /// Most of them are cheap, so they do not wait behind wide ones.
+    private(set) lazy var listTurns = WideTurns(eventLoop: eventLoop)
     /// The produce requests that are under way.
     private(set) lazy var produces = ProduceTable(self)
     /// Looks into the records that clients produce.

@@ -52,6 +52,23 @@ import Testing
         #expect(manual.broker.memory.held == 0)
     }
 
+    @Test func `a short request for all topics waits for its turn, and a fetch does not`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let (lister, consumer) = (try manual.connect(), try manual.connect())
+        Self.useUp(manual.broker.shard.listTurns, manual.loop)
+        var request = MetadataRequest()
+        request.topics = nil
+        manual.receive(TestClient.frame(.metadata, 9, request), on: lister)
+        manual.receive(Self.fetch(partitions: 10), on: consumer)
+        manual.settle()
+        #expect(try manual.answers(on: consumer).readableBytes > 0)
+        #expect(try manual.answers(on: lister).readableBytes == 0)
+        manual.loop.advanceTime(by: .milliseconds(50))
+        #expect(try manual.answers(on: lister).readableBytes > 0)
+        #expect(manual.broker.memory.held == 0)
+    }
+
     @Test func `wide fetches that one record wakes wait for their turns, too`() throws {
         let manual = try ManualBroker()
         manual.createTopic("t")
