@@ -18,10 +18,11 @@ extension BaseParts {
     /// Nothing is written unless all batches are whole and lead to the offset where the base ends.
     ///
     /// - Parameter read: is told of the bytes of each batch, since all of them are read.
-    /// - Throws: only if the disk fails; a lack of room is no failure.
+    /// - Throws: only if the disk fails. A lack of room is no failure, but sets `lacksRoom`.
     func restoreRows(
         upTo end: Offset,
         _ cluster: ClusterID,
+        lacksRoom: inout Bool,
         read: (_ bytes: Int, _ total: UInt64) -> Void
     ) throws(RaftLogError) -> [String] {
         guard try files.has(.directory, at: directory) else { return [] }
@@ -46,7 +47,10 @@ extension BaseParts {
             }
             if rowBytes(of: first) < UInt64(bytes.count) { made.append((first, bytes)) }
         }
-        return before.nextOffset == end ? try write(made) : []
+        guard before.nextOffset == end else { return [] }
+        let written = try write(made)
+        lacksRoom = written.count < made.count
+        return written
     }
 
     /// Writes files of rows as far as there is room, and returns their paths.
@@ -79,12 +83,15 @@ extension Recovery {
         var base = try LogBase.load(before: start, identity, in: store.directory, files)
         let parts = BaseParts(directory: base.directory, identity: identity, files: files)
         if folded.isSoleVoter, parts.mayLackRows(of: base) {
+            var lacksRoom = false
             store.restoredFiles = try parts.restoreRows(
                 upTo: start.nextOffset,
                 directory.cluster ?? ClusterID(.zero),
+                lacksRoom: &lacksRoom,
                 read: RecoveryProgress(say: progress.note).readBase
             )
             base = try LogBase.load(before: start, identity, in: store.directory, files)
+            if lacksRoom { base = base.lackingRoomForRows() }
         }
         store.recovered(base)
     }

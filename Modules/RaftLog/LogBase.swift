@@ -44,6 +44,16 @@ final class LogBase: Sendable {
         self.damage = damage
     }
 
+    /// The same base, whose ``damage`` says that it needs only room and another start.
+    func lackingRoomForRows() -> LogBase {
+        guard damage != nil else { return self }
+        let reason = """
+            \(directory): the records are whole, but unreadable, since the disk has no room for \
+            their missing index. Do not delete them: make room, then restart the broker
+            """
+        return LogBase(index, view, bytes: bytes, learntEnd: learntEnd, damage: reason)
+    }
+
     /// The ending of its directory's name.
     static let ending = "base"
     /// The ending while it is written, if it is to replace another base.

@@ -94,6 +94,20 @@ import Testing
         #expect(again.groups[1001]?.baseDamage != nil && again.files.contents(of: path) == nil)
     }
 
+    @Test func `records whose rows find no room are not called lost`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let records = try harness.readRecords()
+        try harness.close()
+        try harness.files.remove(path)
+        harness.files.setCapacity(0)
+        let full = try Harness(harness.files)
+        let damage = try #require(full.groups[1001]?.baseDamage)
+        #expect(damage.hasSuffix("make room, then restart the broker"))
+        full.files.setCapacity(nil)
+        try full.close()
+        #expect(try Harness(full.files).readRecords() == records)
+    }
+
     @Test func `rows that the disk refuses to read are made again`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
