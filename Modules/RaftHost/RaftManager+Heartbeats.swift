@@ -36,6 +36,7 @@ extension RaftManager {
             }
             if replica.node.hasReady { markDirty(replica) }
         }
+        answerPostponedQuestions()
         sendHeartbeats()
         tickCatchUps()
         gauges.show(

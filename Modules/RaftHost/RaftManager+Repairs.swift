@@ -1,3 +1,4 @@
+import DequeModule
 import Model
 import NIOCore
 import Raft
@@ -150,9 +151,9 @@ extension RaftManager {
             return scheduleFlush()
         }
         guard first >= replica.log.firstIndex, first <= last, last <= replica.log.lastIndex,
-            shard.common.repairs.load(ordering: .relaxed) < Repairs.readsMax,
             sender?.takesCatchUp(to: question.from.owner) ?? false
         else { return }
+        guard mayReadForOthers else { return postpone(question: question, of: replica) }
         repairsUnderWay += 1
         let bound = NIOLoopBound((self, replica), eventLoop: eventLoop)
         let loop = eventLoop
@@ -165,6 +166,7 @@ extension RaftManager {
             loop.execute {
                 let (manager, replica) = bound.value
                 manager.repairsUnderWay -= 1
+                defer { manager.answerPostponedQuestions() }
                 guard !replica.isStopped, !replica.isSuspect else { return }
                 switch result {
                 case .success(let entries):
@@ -176,6 +178,30 @@ extension RaftManager {
                 case .failure(let error): replica.readFailed(error)
                 }
             }
+        }
+    }
+
+    private var mayReadForOthers: Bool {
+        shard.common.repairs.load(ordering: .relaxed) < Repairs.readsMax
+    }
+
+    /// Keeps one question of each group until it may be read for.
+    ///
+    /// Groups that a start has found damaged ask in the same tick, and do so each time again.
+    private func postpone(question: Message, of replica: Replica) {
+        guard replica.repairs.postponedQuestion == nil else { return }
+        replica.repairs.postponedQuestion = question
+        groupsWithQuestions.append(replica.id)
+    }
+
+    /// Answers questions that had to wait; called when a read has ended, and at every tick.
+    func answerPostponedQuestions() {
+        while mayReadForOthers, let group = groupsWithQuestions.popFirst() {
+            guard let replica = table[group],
+                let question = replica.repairs.postponedQuestion.take(),
+                !replica.isStopped, !replica.isSuspect, replica.members.contains(question.from)
+            else { continue }
+            answer(question, of: replica)
         }
     }
 

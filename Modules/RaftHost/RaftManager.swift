@@ -66,6 +66,8 @@ public final class RaftManager {
     var forgetting: Deque<Replica> = []
     /// Groups with a state that found no room on the disk.
     var postponedStates: Deque<Replica> = []
+    /// Groups in which a question for damaged entries waits until fewer are being read.
+    var groupsWithQuestions: Deque<RaftGroupID> = []
     /// Entries that are being read for replicas that have lost them.
     var repairsUnderWay = 0 {
         didSet {

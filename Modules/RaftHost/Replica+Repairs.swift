@@ -48,6 +48,8 @@ struct Repairs {
 
     /// When other replicas have asked for damaged entries, or declined to lead; in ticks.
     var asked: [NodeID: UInt64] = [:]
+    /// A question of another replica that came while too many entries were being read.
+    var postponedQuestion: Message?
 
     /// Ticks for which a leader that cannot go on keeps silent, so that another one is elected.
     var silentTicks = 0

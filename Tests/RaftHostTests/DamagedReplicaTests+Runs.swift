@@ -1,3 +1,4 @@
+import Disk
 import Model
 import Raft
 import RaftHost
@@ -6,6 +7,27 @@ import Telemetry
 import Testing
 
 extension DamagedReplicaTests {
+    @Test func `many groups that ask in the same tick are all answered soon`() throws {
+        let cluster = HostCluster()
+        let groups = (UInt64(1001)...1040).map { RaftGroupID($0) }
+        for group in groups { try cluster.startGroup(group) }
+        var done = 0
+        for group in groups {
+            let leader = try #require(cluster.waitForLeader(group))
+            cluster.replica(leader, group)?.propose(batch("some text"), .committed) {
+                if case .done = $0 { done += 1 }
+            }
+        }
+        #expect(cluster.run { done == groups.count })
+        try killAll(cluster)
+        let damaged = cluster.hosts[0]
+        for path in damaged.files.paths where path.hasSuffix(".log") && !path.contains("/wal/") {
+            #expect(damaged.files.flipBit(of: path, at: 70 * 8))
+        }
+        for host in cluster.hosts { try cluster.start(host) }
+        #expect(cluster.run(ticks: 60) { damaged.registry.value(.raftEntriesRepaired) ?? 0 >= 40 })
+    }
+
     /// With one entry for each tick this would take longer than `expectWhole` waits.
     @Test func `a file of damaged batches comes back in runs`() throws {
         let (cluster, leader) = try cluster(1_500, segmentBytes: 4 << 20)
