@@ -38,7 +38,15 @@ extension ClusterClient {
         topics: [String]? = nil
     ) async throws(KafkaClientError) -> ClusterDescription {
         let first = try await describe(topics: topics)
-        return await survey(beginningWith: first, topics) ?? first
+        guard var cluster = await survey(beginningWith: first, topics) else { return first }
+        // During a handover the new leader may have answered too early, and the old one too late.
+        // Brokers that are asked for a topic by name wait a moment for the end of its election.
+        let names = cluster.topicsThatMayChangeLeaders
+        guard !names.isEmpty else { return cluster }
+        if let later = ClusterDescription(joining: await views(of: cluster.brokers, names)) {
+            cluster.takeMissingLeaders(from: later)
+        }
+        return cluster
     }
 
     /// Joins what the named brokers say, and those of whom they know; nil if none answers here.
@@ -276,6 +284,26 @@ extension ClusterDescription {
             views.append(heard)
         }
         self.init(joining: views)
+    }
+
+    /// The topics with a partition that has no leader, although most of its copies answer.
+    var topicsThatMayChangeLeaders: [String] {
+        topics.filter { topic in
+            topic.partitions.contains { $0.leader < 0 && $0.offline.count * 2 < $0.replicas.count }
+        }.map(\.name)
+    }
+
+    /// Takes the partitions that have a leader in a later survey, and none in this one.
+    mutating func takeMissingLeaders(from later: ClusterDescription) {
+        let byName = Dictionary(later.topics.map { ($0.name, $0) }) { first, _ in first }
+        for place in topics.indices {
+            guard let topic = byName[topics[place].name] else { continue }
+            topics[place].partitions = topics[place].partitions.map { known in
+                guard known.leader < 0, let new = topic.partition(known.id), new.leader >= 0
+                else { return known }
+                return new
+            }
+        }
     }
 
     private static func join(

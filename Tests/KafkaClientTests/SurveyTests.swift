@@ -50,6 +50,22 @@ import Testing
         #expect(cluster.topics[0].partitions[0].inSync == [1, 2])
     }
 
+    @Test func `a partition that was being handed over takes its leader from a second look`() throws
+    {
+        var cluster = try #require(
+            ClusterDescription(joining: [view(of: 1, leader: 2), view(of: 2, leader: 1)])
+        )
+        #expect(cluster.topicsThatMayChangeLeaders == ["orders"])
+        let later = try #require(
+            ClusterDescription(joining: [1, 2].map { view(of: $0, leader: 2) })
+        )
+        cluster.takeMissingLeaders(from: later)
+        #expect(cluster.topics[0].partitions[0].leader == 2)
+        #expect(cluster.topicsThatMayChangeLeaders.isEmpty)
+        let alone = try #require(ClusterDescription(joining: [view(of: 1, leader: 2)]))
+        #expect(alone.topicsThatMayChangeLeaders.isEmpty, "one of three elects nobody")
+    }
+
     @Test func `brokers that only lack the listener are known as such`() throws {
         var views = [1, 2].map { view(of: $0, brokers: [1, 2], leader: 1) }
         views[0].condition = BrokerCondition()
