@@ -15,8 +15,9 @@ Nothing needs to be done. If nobody wanted it: journalctl -u @_SYSTEMD_UNIT@ -e,
 systemctl or apt at that time (journalctl _COMM=sudo).
 -- 0d58f93156c1487abde4fb990c6de1d5
 Subject: The daemon waits before it stops, since others would lose a quorum
-It was asked to stop while another member is away, or stops as well. Without both of them, nobody
-could write to what the line above names. It serves on and stops as soon as the other one is back,
+It was asked to stop while another member is away, cannot write, or stops as well.
+Without both of them, nobody could write to what the line above names.
+It serves on and stops as soon as the other one is back,
 or when the time of stop_wait_ms is over. Bring the other one back (systemctl start brokerd there).
 Members that are asked at the same time stop one after another by themselves. To stop at once
 nevertheless, ask a second time: systemctl kill -s TERM @_SYSTEMD_UNIT@
@@ -262,6 +263,8 @@ martlet group reset GROUP TOPIC/PARTITION --to N, where N is the offset after th
 Share groups, backups and new copies stop there, too. All of them go on once these records and
 those before them are deleted; the later ones stay:
 martlet topic trim @MARTLET_TOPIC@ --partition @MARTLET_PARTITION@ --before N
+In __consumer_offsets and __transaction_state, groups and transactions go on, but that one change
+may be forgotten. Read about internal topics in martlet-operations(7), then trim with --before end.
 Partitions with three replicas repair such an entry by themselves. Check the disk and the memory
 of this machine: dmesg; smartctl -a; a disk that damages data should be replaced.
 -- 35ad8fee60444bc4afc38f59e3dead54
