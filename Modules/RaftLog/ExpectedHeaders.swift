@@ -18,7 +18,7 @@ struct ExpectedHeaders {
     }
 
     private var byProducer: [Int64: Next] = [:]
-    /// How many producers share an expectation. If several do, a changed id would not show.
+    /// How many producers share an expectation: if several do, a changed id would not show.
     private var producerCounts: [Next: Int] = [:]
 
     /// Whether the header follows from those before it; never that of a control batch.
