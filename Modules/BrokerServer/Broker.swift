@@ -122,7 +122,7 @@ public final class Broker {
         let clients = ClientConnections(
             options.limits,
             limits,
-            eventLoop: manager.eventLoop,
+            nextTurn: shard.nextTurn,
             metrics: metrics,
             logger: logger
         )
@@ -211,6 +211,7 @@ public final class Broker {
     /// Begins the regular work, at every tick of the Raft groups: deadlines of requests and of
     /// consumer groups, reassignments, idle connections.
     public func startTicking() {
+        shard.nextTurn.open()
         shard.awaitLeaders()
         // The metadata here may be old, and other brokers may know better.
         if controllers?.standing != .led { manager.askForRemovals() }
@@ -244,6 +245,7 @@ public final class Broker {
         reports.end()
         pullSignal.end()
         clients.closeAll()
+        shard.nextTurn.close()
         shard.delays.stop()
         others.leave()
     }

@@ -62,7 +62,7 @@ public final class TLSHandshakeQueue {
         guard !isScheduled, !turns.isEmpty else { return }
         isScheduled = true
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        // Even a pause of nothing lets the loop look at its sockets in between.
+        // The loop looks at its sockets only when no task is due, so the pause is never zero.
         let time = now()
         let pause = max(restEnd - time, .microseconds(10))
         eventLoop.scheduleTask(in: pause) { bound.value.next(due: time + pause) }

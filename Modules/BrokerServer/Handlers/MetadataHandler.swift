@@ -33,6 +33,8 @@ enum MetadataHandler {
         // Only these are waited for: the time must not show that a hidden topic exists.
         let access = request.access
         let topics = (body.topics ?? []).compactMap(\.name).filter { access.sees(.topic($0)) }
+        var hasWaited = false
+        defer { hasWaited = true }
         // What was made while this broker was away is known in a moment.
         broker.metadata.wait(
             for: { knowsBrokers(broker, request) && canAnswer(body, broker.metadata) },
@@ -43,7 +45,10 @@ enum MetadataHandler {
                 broker.metadata.wait(
                     for: { !topics.contains { broker.leaders.isElecting($0) } },
                     atMost: rest(of: electionWait, request),
-                    then: { answer(broker, request, body) }
+                    then: {
+                        guard hasWaited else { return answer(broker, request, body) }
+                        answerInTurn(broker, request, body)
+                    }
                 )
             }
         )
@@ -108,6 +113,17 @@ enum MetadataHandler {
                 }
                 return metadata.topic(named: name) != nil
             }
+    }
+
+    /// One election may end the waits of thousands of clients at once.
+    private static func answerInTurn(
+        _ broker: Broker,
+        _ request: KafkaRequest,
+        _ body: MetadataRequest
+    ) {
+        let turns = broker.shard.listTurns
+        let work = { answer(broker, request, body) }
+        if !turns.runNow(work) { turns.runLater(for: request.connection.peer, work) }
     }
 
     private static func answer(_ broker: Broker, _ request: KafkaRequest, _ body: MetadataRequest) {

@@ -227,8 +227,9 @@ extension PendingFetch {
 
     /// One record, or the same deadline, may wake many wide fetches at once.
     private func wakeInTurn() {
-        guard items.count >= WideTurns.partitionsMin else { return wake() }
-        let turns = broker.shard.wideTurns
+        guard items.count >= WideTurns.wakePartitionsMin else { return wake() }
+        let isWide = items.count >= WideTurns.partitionsMin
+        let turns = isWide ? broker.shard.wideTurns : broker.shard.wakeTurns
         if turns.runNow(wake) { return }
         // `parked` keeps it alive until it is woken, hurried or given up.
         turns.runLater(for: connection?.peer ?? "") { [weak self] in

@@ -31,19 +31,19 @@ final class ClientConnections {
     init(
         _ options: ListenerLimits,
         _ limits: SharedLimits,
-        eventLoop: any EventLoop,
+        nextTurn: NextTurn,
         metrics: BrokerMetrics,
         logger: Logger
     ) {
         self.options = options
-        self.eventLoop = eventLoop
+        self.eventLoop = nextTurn.eventLoop
         self.metrics = metrics
         self.connectionsGauge = GaugePart(metrics.connections)
         self.logger = logger
-        self.memory = ClientMemory(options, limits, eventLoop: eventLoop)
-        self.watch = ConnectionWatch(eventLoop: eventLoop)
+        self.memory = ClientMemory(options, limits, nextTurn: nextTurn)
+        self.watch = ConnectionWatch(nextTurn)
         self.limits = limits
-        self.handshakes = TLSHandshakeQueue(eventLoop: eventLoop)
+        self.handshakes = TLSHandshakeQueue(eventLoop: nextTurn.eventLoop)
     }
 
     /// The users of all connections.

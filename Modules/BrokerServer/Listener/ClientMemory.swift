@@ -30,8 +30,6 @@ final class ClientMemory {
     private let answerMin: Int
     /// Waiting connections that are looked at in one turn of the loop.
     private static let wakesMax = 100
-    /// A pause in which the loop looks at its sockets.
-    private static let wakePause = TimeAmount.microseconds(100)
     private let budget: Int
     /// The budget less one request of the largest size.
     private let shared: Int
@@ -60,14 +58,14 @@ final class ClientMemory {
     }
     private var favoredSince = NIODeadline.now()
     private var isWakeScheduled = false
-    private let eventLoop: any EventLoop
+    private let nextTurn: NextTurn
     /// Where answers are gathered, used again once a socket has taken them.
     private var answerBuffer = ByteBuffer()
     /// A buffer that has grown beyond this is not kept: the next answer may be short, and stay.
     private static let answerBufferMax = 4 << 10
 
     /// Shares out what the limits say.
-    init(_ limits: ListenerLimits, _ counts: SharedLimits, eventLoop: any EventLoop) {
+    init(_ limits: ListenerLimits, _ counts: SharedLimits, nextTurn: NextTurn) {
         self.counts = counts
         self.crowding = CrowdingAddress(counts)
         // The heap keeps holes between large buffers, which nobody holds and which are memory, too.
@@ -76,7 +74,7 @@ final class ClientMemory {
         self.shared = budget - min(limits.requestBytesMax, limits.memoryMax / 4 + 64 << 10)
         self.answerMin = min(1 << 20, shared / 16)
         self.silenceMax = limits.shortTimeMax
-        self.eventLoop = eventLoop
+        self.nextTurn = nextTurn
     }
 
     /// Whether half of it is used, so that slow clients have less time.
@@ -216,10 +214,8 @@ extension ClientMemory {
     private func scheduleWake() {
         guard !isWakeScheduled else { return }
         isWakeScheduled = true
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        // Not `execute`: the loop would do that before it looks at its sockets again, and two
-        // connections that give each other memory would keep it for themselves.
-        eventLoop.scheduleTask(in: Self.wakePause) { bound.value.wake() }
+        // Not in this turn: two connections that give each other memory would keep the loop.
+        nextTurn.run(wake)
     }
 
     private func wake() {

@@ -7,20 +7,18 @@ import TLS
 ///
 /// - Thread: the event loop of the connections.
 final class ConnectionWatch {
-    private let eventLoop: any EventLoop
+    private let nextTurn: NextTurn
     /// Those with an incomplete request or unread answers.
     private var watched: [KafkaConnection] = []
-    /// Those that have more to do than belongs into one turn.
-    private var later: [KafkaConnection] = []
+    /// Those that have more to do than belongs into one turn, or that came too late for a round.
+    private var later = AddressQueue<KafkaConnection>()
+    private var isRoundScheduled = false
     /// How long each connection may go on before it has to wait there.
-    var turns = DispatchTurns()
+    private(set) var turns = DispatchTurns()
     private var lines = LineBudget<String>()
     private var dropLines = LineBudget<String>()
 
-    /// A pause in which the loop looks after everybody else.
-    private static let pause = TimeAmount.microseconds(100)
-
-    init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }
+    init(_ nextTurn: NextTurn) { self.nextTurn = nextTurn }
 
     /// Looks at a connection once a second, until it has nothing unfinished.
     func add(_ connection: KafkaConnection) { watched.append(connection) }
@@ -40,24 +38,43 @@ final class ConnectionWatch {
         }
     }
 
+    /// Begins the turn in which a connection dispatches requests.
+    func beginTurn(of connection: KafkaConnection) -> DispatchTurns.Turn {
+        DispatchTurns.begin(of: connection, at: nextTurn.eventLoop.now)
+    }
+
+    /// Counts a request that was dispatched, and says whether its connection's turn goes on.
+    func goesOn(_ turn: inout DispatchTurns.Turn, after key: Int16?) -> Bool {
+        let goesOn = turns.goesOn(&turn, after: key, at: nextTurn.eventLoop.now)
+        if turns.isRoundHalfOver { scheduleRound() }
+        return goesOn
+    }
+
     /// Lets a connection go on in another turn of the loop, after the others.
     func advanceLater(_ connection: KafkaConnection) {
         guard !connection.advancesLater else { return }
         connection.advancesLater = true
-        later.append(connection)
-        guard later.count == 1 else { return }
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        // Not `execute`: the loop would do that before it looks at its sockets again.
-        eventLoop.scheduleTask(in: Self.pause) { bound.value.advance() }
+        later.append(connection, for: connection.peer)
+        scheduleRound()
+    }
+
+    private func scheduleRound() {
+        guard !isRoundScheduled else { return }
+        isRoundScheduled = true
+        nextTurn.run(advance)
     }
 
     private func advance() {
-        let connections = later
-        later = []
-        for connection in connections {
+        turns.beginRound()
+        for _ in 0..<later.count {
+            guard turns.roundHasTime, let connection = later.popFirst() else { break }
             connection.advancesLater = false
             connection.advance()
         }
+        // Requests that arrive next have a round of their own, and need not wait behind these.
+        turns.beginRound()
+        isRoundScheduled = false
+        if later.count > 0 { scheduleRound() }
     }
 
     /// Logs why a client did not come to speak TLS, a few times for each address.

@@ -10,6 +10,8 @@ struct DispatchTurns {
     struct Turn {
         fileprivate let connection: ObjectIdentifier
         fileprivate let start: NIODeadline
+        /// When its last request was dispatched.
+        fileprivate var last: NIODeadline
         fileprivate var count = 0
     }
 
@@ -23,13 +25,27 @@ struct DispatchTurns {
     /// time is usually enough for all that one read from the socket has brought. Several busy
     /// connections need no longer turns, since their batches share these, too.
     static let produceTimeMax = TimeAmount.milliseconds(3)
+    /// How long all connections together may dispatch before the loop does its other work.
+    ///
+    /// A thousand turns in a row would hold up heartbeats for so long that leaders are replaced.
+    static let roundTimeMax = TimeAmount.milliseconds(20)
 
+    /// The time that the requests of this round have taken.
+    private var roundTime = TimeAmount.zero
     /// The last connection that has used up ``timeMax``.
     private var lastBusy: ObjectIdentifier?
 
+    /// Whether another request may begin in this round.
+    var roundHasTime: Bool { roundTime < Self.roundTimeMax }
+    /// Whether the next round should be asked for now, so that usually nobody has to wait for it.
+    var isRoundHalfOver: Bool { roundTime + roundTime >= Self.roundTimeMax }
+
+    /// Forgets the time that requests have taken so far.
+    mutating func beginRound() { roundTime = .zero }
+
     /// Begins the turn of a connection.
     static func begin(of connection: AnyObject, at now: NIODeadline) -> Turn {
-        Turn(connection: ObjectIdentifier(connection), start: now)
+        Turn(connection: ObjectIdentifier(connection), start: now, last: now)
     }
 
     /// Counts a request that was dispatched, and says whether another one may follow in its turn.
@@ -37,6 +53,8 @@ struct DispatchTurns {
     /// - Parameter key: of its API; nil if its frame was too short to have one.
     mutating func goesOn(_ turn: inout Turn, after key: Int16?, at now: NIODeadline) -> Bool {
         turn.count += 1
+        roundTime += now - turn.last
+        turn.last = now
         guard turn.count < Self.requestsMax else { return false }
         guard now >= turn.start + Self.timeMax else { return true }
         defer { lastBusy = turn.connection }

@@ -12,16 +12,19 @@ extension KafkaConnection {
     /// remaining ones are dropped after one that fails or has to be divided, and when the memory
     /// of all clients is used up; a line in the log says so.
     func dispatchLeftovers() {
-        var turn = DispatchTurns.begin(of: self, at: .now())
+        var turn = broker.watch.beginTurn(of: self)
         // If nothing can be dispatched, frames are read only for the log, and for one turn.
         let isHindered = obstacle != nil
+        var goesOn = isHindered || broker.watch.turns.roundHasTime
         while let frame = next.take() ?? (try? splitter.next()) {
-            if Self.wantsNoAnswer(frame) { dispatch(leftover: frame) }
-            guard broker.watch.turns.goesOn(&turn, after: nil, at: .now()) else {
+            guard goesOn else {
                 if isHindered { break }
+                next = frame
                 countMemory()
                 return broker.watch.advanceLater(self)
             }
+            if Self.wantsNoAnswer(frame) { dispatch(leftover: frame) }
+            goesOn = broker.watch.goesOn(&turn, after: nil) && broker.watch.turns.roundHasTime
         }
         broker.clients.closed(self)
         // What requests hold is given back with the last of them.

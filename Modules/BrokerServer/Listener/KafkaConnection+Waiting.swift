@@ -29,7 +29,7 @@ extension KafkaConnection {
     }
 }
 
-// MARK: Wide requests
+// MARK: Turns
 
 extension KafkaConnection {
     /// How far a request is that ``WideTurns`` has made wait.
@@ -38,9 +38,9 @@ extension KafkaConnection {
     /// Dispatches a frame, unless it has to wait for its turn: then the answer is false.
     func dispatchInTurn(_ frame: ByteBuffer) -> Bool {
         // The favored connection needs no turn: all connections that lack memory wait for it.
-        guard let turns = turnsNeeded(by: frame), wideTurn.take() != .granted,
-            !broker.memory.isFavored(self)
-        else {
+        let hasTurn = wideTurn.take() == .granted || broker.memory.isFavored(self)
+        guard hasTurn || (!advancesLater && broker.watch.turns.roundHasTime) else { return false }
+        guard !hasTurn, let turns = turnsNeeded(by: frame) else {
             dispatch(frame)
             return true
         }

@@ -200,7 +200,7 @@ extension KafkaConnection {
 
     /// Dispatches whole frames; says whether it stopped at a limit, before they ran out.
     private func dispatchFrames() -> Bool {
-        var turn = DispatchTurns.begin(of: self, at: .now())
+        var turn = broker.watch.beginTurn(of: self)
         var goesOn = true
         while !isClosing {
             guard mayDispatch, goesOn else { return true }
@@ -220,7 +220,7 @@ extension KafkaConnection {
                     return true
                 }
                 let key: Int16? = frame.getInteger(at: frame.readerIndex)
-                goesOn = broker.watch.turns.goesOn(&turn, after: key, at: .now())
+                goesOn = broker.watch.goesOn(&turn, after: key)
             } catch {
                 close(.frame(error))
             }

@@ -25,9 +25,7 @@ final class LongRequests {
     ///
     /// Each part gets a copy of such a name, and handlers hash it for each partition.
     static let repeatedTextBytesMax = 4 << 20
-    /// How long the loop looks after others before the next part begins.
-    private static let pause = TimeAmount.microseconds(100)
-    /// After a part that took longer, the pause is as long as the part was.
+    /// After a part that took longer, the next one waits as long as that part took.
     ///
     /// Otherwise others would get one turn of the loop for each part, and a heartbeat needs many.
     private static let slowPart = TimeAmount.milliseconds(5)
@@ -128,9 +126,7 @@ final class LongRequests {
     private func scheduleTurn() {
         guard !isTurnScheduled, !ready.isEmpty else { return }
         isTurnScheduled = true
-        let bound = NIOLoopBound(self, eventLoop: broker.eventLoop)
-        let time = max(broker.eventLoop.now + Self.pause, pauseEnd)
-        broker.eventLoop.scheduleTask(deadline: time) { bound.value.takeTurn() }
+        broker.shard.nextTurn.run(after: pauseEnd) { [weak self] in self?.takeTurn() }
     }
 
     private func takeTurn() {

@@ -29,12 +29,16 @@ final class Shard {
     private(set) var table = PartitionTable()
     /// Fetches that wait for records.
     let purgatory: FetchPurgatory
+    /// Work that goes on when the loop has looked at its sockets.
+    let nextTurn: NextTurn
     /// Requests that name very many things, and wait for their turn.
-    private(set) lazy var wideTurns = WideTurns(eventLoop: eventLoop)
+    private(set) lazy var wideTurns = WideTurns(nextTurn)
     /// Short requests that may list very many things.
     ///
     /// Most of them are cheap, so they do not wait behind wide ones.
-    private(set) lazy var listTurns = WideTurns(eventLoop: eventLoop)
+    private(set) lazy var listTurns = WideTurns(nextTurn)
+    /// Fetches of some dozen partitions that were woken; they do not wait behind wide ones either.
+    private(set) lazy var wakeTurns = WideTurns(nextTurn)
     /// The produce requests that are under way.
     private(set) lazy var produces = ProduceTable(self)
     /// Looks into the records that clients produce.
@@ -119,6 +123,7 @@ final class Shard {
         self.logger = logger
         self.others = OtherShards(eventLoop: manager.eventLoop)
         self.leaderChanged = leaderChanged
+        self.nextTurn = NextTurn(eventLoop: manager.eventLoop)
         self.purgatory = FetchPurgatory(eventLoop: manager.eventLoop)
         self.background = BackgroundWork(eventLoop: manager.eventLoop)
         shared.limits.topicMetrics.register(in: metrics.registry)

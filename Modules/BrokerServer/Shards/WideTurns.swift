@@ -3,8 +3,9 @@ import NIOCore
 /// Gives turns to requests that name so many things that each takes the event loop for a while.
 ///
 /// One of them does no harm. But the loop serves all sockets that are ready before it looks at its
-/// timers, so a hundred at once would hold up heartbeats for seconds. Together they get half of the
-/// loop's time. Beyond that they wait, and the addresses of their clients take turns.
+/// timers, so a hundred at once would hold up heartbeats for seconds. Together they get at most
+/// three quarters of the loop's time. Beyond that they wait, and their clients' addresses take
+/// turns.
 ///
 /// - Thread: one event loop.
 final class WideTurns {
@@ -12,21 +13,22 @@ final class WideTurns {
     static let requestBytesMin = 8 << 10
     /// With so many partitions a fetch is wide, however short its request is.
     static let partitionsMin = 256
-    /// Wide requests may overdraw their half of the time by this much before they wait.
-    private static let burst = TimeAmount.milliseconds(10)
+    /// With fewer partitions a waiting fetch is woken without a turn.
+    static let wakePartitionsMin = 16
+    /// Wide requests may owe other work so much time before they wait.
+    private static let burst = TimeAmount.milliseconds(5)
     /// No work counts for more than this: the whole process may have stood still.
     private static let costMax = TimeAmount.milliseconds(100)
-    /// The shortest pause, in which the loop looks at its sockets.
-    private static let pause = TimeAmount.microseconds(100)
 
-    private let eventLoop: any EventLoop
+    private let nextTurn: NextTurn
     private var waiting = AddressQueue<() -> Void>()
-    /// When other work will have had as much time as wide requests have taken.
+    /// When other work will have had its quarter of the time.
     private var evenAt = NIODeadline.distantPast
     private var isTurnScheduled = false
 
-    init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }
+    init(_ nextTurn: NextTurn) { self.nextTurn = nextTurn }
 
+    private var eventLoop: any EventLoop { nextTurn.eventLoop }
     private var hasTime: Bool { evenAt <= eventLoop.now + Self.burst }
 
     /// Does some work if it need not wait, and says whether it did.
@@ -47,15 +49,13 @@ final class WideTurns {
         let before = max(evenAt, start)
         work()
         let time = eventLoop.now - start
-        evenAt = before + time + min(time, Self.costMax)
+        evenAt = before + time + .nanoseconds(min(time, Self.costMax).nanoseconds / 3)
     }
 
     private func scheduleTurn() {
         guard !isTurnScheduled, waiting.count > 0 else { return }
         isTurnScheduled = true
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        let time = max(evenAt, eventLoop.now + Self.pause)
-        eventLoop.scheduleTask(deadline: time) { bound.value.takeTurn() }
+        nextTurn.run(after: evenAt, takeTurn)
     }
 
     private func takeTurn() {

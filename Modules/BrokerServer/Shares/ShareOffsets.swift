@@ -38,7 +38,7 @@ final class ShareOffsets {
             let pending = PendingAnswers<ShareOffsetAnswer>(count: part.count) { [self] in
                 answers += $0
                 guard answers.count < questions.count else { return completion(answers) }
-                later(.microseconds(100), askNext)
+                broker.shard.nextTurn.run(askNext)
             }
             for (place, question) in part.enumerated() {
                 attempt(question, until: deadline) { pending.settle(place, $0) }

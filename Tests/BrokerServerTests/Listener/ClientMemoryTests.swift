@@ -239,7 +239,7 @@ import Testing
         let memory = ClientMemory(
             ListenerLimits(),
             SharedLimits(TestBroker.brokerOptions { _ in }),
-            eventLoop: loop
+            nextTurn: NextTurn(eventLoop: loop)
         )
         var long = memory.takeAnswerBuffer()
         long.writeRepeatingByte(0, count: 3_000)
@@ -288,7 +288,8 @@ import Testing
 
     @Test func `lines about closed connections count those that have none`() {
         let (watch, log) = (
-            ConnectionWatch(eventLoop: MultiThreadedEventLoopGroup.singleton.next()), LogCapture()
+            ConnectionWatch(NextTurn(eventLoop: MultiThreadedEventLoopGroup.singleton.next())),
+            LogCapture()
         )
         let start = NIODeadline.now()
         for _ in 0..<8 { watch.closed("10.0.0.1", .unknownAPI(999), at: start, log.logger) }

@@ -1,5 +1,7 @@
 import KafkaProtocol
+import Model
 import NIOCore
+import NIOEmbedded
 import Testing
 
 @testable import BrokerServer
@@ -36,5 +38,31 @@ import Testing
     @Test mutating func `many quick requests end a turn that has time left`() {
         let count = count(of: .produce, on: one, each: 0)
         #expect(count == DispatchTurns.requestsMax)
+    }
+
+    @Test func `after a full round requests wait, also those that a closed connection has left`()
+        throws
+    {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        let (open, gone) = (try manual.connect(), try manual.connect())
+        var turn = DispatchTurns.begin(of: one, at: manual.loop.now)
+        manual.loop.advanceTime(by: DispatchTurns.roundTimeMax)
+        _ = manual.broker.watch.goesOn(&turn, after: nil)
+
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]), acks: 0)
+        for channel in [open, gone] {
+            manual.receive(TestClient.frame(.produce, 9, request), on: channel)
+        }
+        gone.close(promise: nil)
+        manual.settle()
+        #expect(partition.highWatermark.rawValue == 0)
+
+        manual.loop.advanceTime(by: .milliseconds(1))
+        manual.settle()
+        #expect(partition.highWatermark.rawValue == 2)
+        #expect(manual.broker.memory.held == 0)
     }
 }

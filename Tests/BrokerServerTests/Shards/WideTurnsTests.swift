@@ -19,15 +19,15 @@ import Testing
         return TestClient.frame(.fetch, 11, request)
     }
 
-    @Test func `others get as much time as wide work took, and then addresses take turns`() {
+    @Test func `others get a quarter of the time, and then addresses take turns`() {
         let loop = EmbeddedEventLoop()
-        let turns = WideTurns(eventLoop: loop)
+        let turns = WideTurns(NextTurn(eventLoop: loop))
         Self.useUp(turns, loop)
         var done: [String] = []
         for address in ["a", "a", "a", "b"] {
             turns.runLater(for: address) { done.append(address) }
         }
-        loop.advanceTime(by: .milliseconds(49))
+        loop.advanceTime(by: .milliseconds(16))
         _ = turns.runNow { done.append("out of turn") }
         #expect(done.isEmpty)
         loop.advanceTime(by: .milliseconds(1))
@@ -69,14 +69,16 @@ import Testing
         #expect(manual.broker.memory.held == 0)
     }
 
-    @Test func `wide fetches that one record wakes wait for their turns, too`() throws {
+    @Test(arguments: [100, 1_000])
+    func `wide fetches that one record wakes wait for their turns, too`(count: Int) throws {
         let manual = try ManualBroker()
         manual.createTopic("t")
         let (wide, gone) = (try manual.connect(), try manual.connect())
         for channel in [gone, wide] {
-            manual.receive(Self.fetch(partitions: 1_000, wait: 600_000), on: channel)
+            manual.receive(Self.fetch(partitions: count, wait: 600_000), on: channel)
         }
-        Self.useUp(manual.broker.shard.wideTurns, manual.loop)
+        let shard = manual.broker.shard
+        Self.useUp(count == 100 ? shard.wakeTurns : shard.wideTurns, manual.loop)
         let produce = ServingTests.produceRequest("t", 0, testBatch(["x"]))
         manual.receive(TestClient.frame(.produce, 9, produce), on: try manual.connect())
         manual.settle()
