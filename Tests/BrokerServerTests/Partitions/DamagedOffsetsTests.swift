@@ -10,32 +10,6 @@ import Testing
 @Suite struct DamagedOffsetsTests {
     private let name = "__consumer_offsets"
 
-    private func commit(_ offset: Int64, _ client: TestClient) async throws {
-        var partition = OffsetCommitRequest.OffsetCommitRequestTopic.OffsetCommitRequestPartition()
-        partition.committedOffset = offset
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        topic.name = "t"
-        topic.partitions = [partition]
-        var request = OffsetCommitRequest()
-        request.groupId = "g"
-        request.topics = [topic]
-        let answer = try await client.call(.offsetCommit, 7, request, OffsetCommitResponse.self)
-        #expect(answer.topics.first?.partitions.first?.errorCode == 0)
-    }
-
-    private func waitForOffset(_ offset: Int64, _ client: TestClient) async throws {
-        try await eventually("the group is at its offset") {
-            var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
-            topic.name = "t"
-            topic.partitionIndexes = [0]
-            var request = OffsetFetchRequest()
-            request.groupId = "g"
-            request.topics = [topic]
-            let answer = try await client.call(.offsetFetch, 5, request, OffsetFetchResponse.self)
-            return answer.topics.first?.partitions.first?.committedOffset == offset
-        }
-    }
-
     private func isDamaged(_ broker: TestBroker) async throws -> Bool {
         try await broker.reference.run { broker in
             broker.shard.table.all.contains { $0.isDamagedCoordinator }
@@ -47,7 +21,7 @@ import Testing
         try await first.createTopic("t")
         try await first.createTopic(name)
         var client = try await first.client()
-        for offset in Int64(1)...3 { try await commit(offset, client) }
+        for offset in Int64(1)...3 { try await RetentionTests.commit(offset, client) }
         let refused = try await RetentionTests.delete(client, name, before: -1)
         #expect(refused.error == KafkaError.invalidTopicException.rawValue)
         try await first.stop()
@@ -60,7 +34,7 @@ import Testing
 
         let second = try await RetentionTests.broker(after: first)
         client = try await second.client()
-        try await waitForOffset(3, client)
+        try await RetentionTests.waitForOffset(3, client)
         #expect(try await isDamaged(second))
         #expect(second.log.texts.contains { $0.contains("--partition 0 --before end") })
         #expect(try await RetentionTests.delete(client, name, before: -1) == (3, 0))
@@ -69,7 +43,7 @@ import Testing
 
         let third = try await RetentionTests.broker(after: second)
         client = try await third.client()
-        try await waitForOffset(3, client)
+        try await RetentionTests.waitForOffset(3, client)
         #expect(try await !isDamaged(third))
         try await third.stop()
     }

@@ -428,6 +428,34 @@ import Testing
         try await again.stop()
     }
 
+    /// Commits for the group "g" in partition 0 of "t".
+    static func commit(_ offset: Int64, _ client: TestClient, note: String? = nil) async throws {
+        var partition = OffsetCommitRequest.OffsetCommitRequestTopic.OffsetCommitRequestPartition()
+        partition.committedOffset = offset
+        if let note { partition.committedMetadata = note }
+        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+        topic.name = "t"
+        topic.partitions = [partition]
+        var request = OffsetCommitRequest()
+        request.groupId = "g"
+        request.topics = [topic]
+        let answer = try await client.call(.offsetCommit, 7, request, OffsetCommitResponse.self)
+        #expect(answer.topics.first?.partitions.first?.errorCode == 0)
+    }
+
+    static func waitForOffset(_ offset: Int64, _ client: TestClient) async throws {
+        try await eventually("the group is at its offset") {
+            var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+            topic.name = "t"
+            topic.partitionIndexes = [0]
+            var request = OffsetFetchRequest()
+            request.groupId = "g"
+            request.topics = [topic]
+            let answer = try await client.call(.offsetFetch, 5, request, OffsetFetchResponse.self)
+            return answer.topics.first?.partitions.first?.committedOffset == offset
+        }
+    }
+
     @Test func `committed offsets outlive the records that told them`() async throws {
         let broker = try await Self.broker()
         try await broker.createTopic("t")
@@ -438,18 +466,7 @@ import Testing
         // More than a segment of group records holds.
         let note = String(repeating: "n", count: 4_000)
         for number in 0..<200 as Range<Int64> {
-            var partition = OffsetCommitRequest.OffsetCommitRequestTopic
-                .OffsetCommitRequestPartition()
-            partition.committedOffset = number
-            partition.committedMetadata = note
-            var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-            topic.name = "t"
-            topic.partitions = [partition]
-            var request = OffsetCommitRequest()
-            request.groupId = "g"
-            request.topics = [topic]
-            let answer = try await client.call(.offsetCommit, 7, request, OffsetCommitResponse.self)
-            #expect(answer.topics.first?.partitions.first?.errorCode == 0)
+            try await Self.commit(number, client, note: note)
         }
         try await eventually("the records before a state are forgotten") {
             try await broker.reference.run { broker in
@@ -460,17 +477,7 @@ import Testing
         try await broker.stop()
         let again = try await Self.broker(after: broker)
         let other = try await again.client()
-        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
-        topic.name = "t"
-        topic.partitionIndexes = [0]
-        var request = OffsetFetchRequest()
-        request.groupId = "g"
-        request.topics = [topic]
-        let wanted = request
-        try await eventually("the offset is known") {
-            let answer = try await other.call(.offsetFetch, 5, wanted, OffsetFetchResponse.self)
-            return answer.topics.first?.partitions.first?.committedOffset == 199
-        }
+        try await Self.waitForOffset(199, other)
         await other.close()
         try await again.stop()
     }
