@@ -143,6 +143,8 @@ struct FetchItem: Sendable {
     var lastStableOffset: Int64 = -1
     /// The aborted transactions among what was found, for a client with `read_committed`.
     var aborted: [AbortedTransaction] = []
+    /// The bytes that the partition's traffic has counted: a spread fetch may find them again.
+    var countedBytes = 0
 
     init(_ topic: FetchedTopic, _ wanted: FetchRequest.FetchTopic.FetchPartition) {
         self.topic = topic

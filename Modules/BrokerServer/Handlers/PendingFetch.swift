@@ -183,7 +183,9 @@ final class PendingFetch: WaitingFetch {
                 items[place].clear()
             }
             bytes -= items[place].finish(with: partition, readsCommitted: limits.readsCommitted)
-            partition.traffic.bytesOut &+= Int64(items[place].bytes)
+            let uncounted = max(0, items[place].bytes - items[place].countedBytes)
+            items[place].countedBytes += uncounted
+            partition.traffic.bytesOut &+= Int64(uncounted)
         }
         switch asker {
         case .client(let request, let session):

@@ -1,3 +1,4 @@
+import ActivityLog
 import Dispatch
 import Glibc
 import KafkaProtocol
@@ -103,6 +104,21 @@ import Testing
             let watermarks = fetched.responses.flatMap { $0.partitions.map(\.highWatermark) }
             #expect(watermarks == Array(repeating: Int64(place + 1), count: 6))
         }
+        try await broker.stop()
+    }
+
+    @Test func `what a fetch finds again while it waits for more is counted once`() async throws {
+        let broker = try await start()
+        try await broker.createTopic("t", partitions: 3)
+        let client = try await broker.client()
+        _ = try await client.call(.produce, 9, produce(0..<1), ProduceResponse.self)
+        let bytes = testBatch(["v0"]).readableBytes
+        // The batch is enough for its shard's share, but not for the whole fetch.
+        let request = fetch(0..<3, wait: 200, bytesMin: Int32(2 * bytes))
+        _ = try await client.call(.fetch, 12, request, FetchResponse.self)
+        let all = try await broker.reference.all { $0.shard.takeActivity().topics["t"]?.traffic }
+        let counted: Int64 = all.compactMap { $0?.bytesOut }.reduce(0, +)
+        #expect(counted == Int64(bytes))
         try await broker.stop()
     }
 
