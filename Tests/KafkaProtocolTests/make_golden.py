@@ -470,6 +470,9 @@ def kafka_python_names(item):
 
 def kafka_python_bytes(json, version, values, compact=None):
     flexible = in_versions(json["flexibleVersions"], version)
+    if not json["fields"]:
+        # kafka-python cannot write a message without fields: there is only the count of its tags.
+        return b"\0" if flexible else b""
     return StructField(json).encode(
         kafka_python_names(values), version=version,
         compact=flexible if compact is None else compact, tagged=flexible)
