@@ -46,7 +46,7 @@ public final class Broker {
     let brokers: (any BrokerAccess)?
     /// What the other shards host.
     let elsewhere = PartitionsElsewhere()
-    /// The fetches of other shards' clients from partitions here.
+    /// The parts of spread fetches that read partitions here.
     var guests: [GuestFetch: PendingFetch] = [:]
     /// The number of this shard's last fetch from another shard.
     var nextGuest: UInt64 = 0

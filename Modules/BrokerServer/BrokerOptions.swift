@@ -40,15 +40,15 @@ public struct BrokerOptions: Sendable {
     public var autoCreateTopicsPerSecond = 20
     /// Partitions of a topic that is created without a number; default 1.
     public var defaultPartitions: Int32 = 1
-    /// Replicas of a topic that is created without a number; default 3.
+    /// Replicas of a topic that is created without a number; nil for `auto`, the default.
     public var defaultReplicationFactor: Int16?
     /// Partitions of `__consumer_offsets`; default 50, and never changed in a cluster.
     public var offsetsTopicPartitions: Int32 = 50
-    /// Replicas of `__consumer_offsets`; default 3.
+    /// Replicas of `__consumer_offsets`; nil for `auto`, the default.
     public var offsetsTopicReplicationFactor: Int16?
     /// Partitions of `__transaction_state`; default 50, and never changed in a cluster.
     public var transactionTopicPartitions: Int32 = 50
-    /// Replicas of `__transaction_state`; default 3.
+    /// Replicas of `__transaction_state`; nil for `auto`, the default.
     public var transactionTopicReplicationFactor: Int16?
     /// The times and limits of transactions.
     public var transactions = TransactionCoordinatorSettings()
@@ -58,7 +58,9 @@ public struct BrokerOptions: Sendable {
     public var consumerGroups = ConsumerGroupSettings()
     /// Whether partitions return to their preferred leaders by themselves; default true.
     public var autoLeaderRebalance = true
-    /// The largest record batch of topics that say nothing else; default 1,048,588 bytes.
+    /// The largest record batch of topics that say nothing else.
+    ///
+    /// The default here is Kafka's; that of the settings is 1 MiB.
     public var messageBytesMax = 1_048_588
     /// Whether every record of a batch is checked before it enters the log; default true.
     public var checksRecords = true

@@ -17,7 +17,7 @@ final class PendingFetch: WaitingFetch {
     enum Asker {
         /// A client of this event loop, perhaps with a session.
         case client(KafkaRequest, FetchSession?)
-        /// Another shard.
+        /// A `SpreadFetch`, on this shard or on another one.
         case shard(([FetchItem]) -> Void)
     }
 
@@ -28,7 +28,7 @@ final class PendingFetch: WaitingFetch {
     private let broker: Broker
     private let limits: FetchLimits
     private var parked: ParkedFetch?
-    /// Whether it answers because another shard has enough, and not because its time is over.
+    /// Whether it answers early: another shard has enough, or its connection cannot wait.
     private var isHurried = false
     /// Whether it has answered without waiting for its read from disk.
     private var hasLeftRead = false
@@ -55,7 +55,7 @@ final class PendingFetch: WaitingFetch {
         self.asker = asker
     }
 
-    /// The client's connection, if it is on this event loop.
+    /// The client's connection; nil for a part of a spread fetch.
     private var connection: KafkaConnection? {
         if case .client(let request, _) = asker { request.connection } else { nil }
     }

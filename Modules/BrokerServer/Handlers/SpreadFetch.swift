@@ -207,7 +207,7 @@ final class SpreadFetch: WaitingFetch {
 }
 
 extension Broker {
-    /// Fetches from partitions of this shard for another one's client.
+    /// Fetches from partitions of this shard for a spread fetch, wherever its client is.
     func fetch(
         _ wanted: [FetchItem],
         _ limits: FetchLimits,

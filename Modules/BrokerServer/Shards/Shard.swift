@@ -11,7 +11,7 @@ import RaftLog
 import Telemetry
 
 /// One event loop with all that belongs to it: Raft groups and their partitions, the requests that
-/// wait for them, and the coordinators of consumer groups.
+/// wait for them, and the coordinators of groups and transactions.
 ///
 /// A partition lives on one shard as long as the process does; `ShardMap` says on which. What the
 /// whole broker shares is a value here, `shared`. Other shards are reached through `others` alone,
