@@ -1,5 +1,6 @@
 import Model
 import NIOCore
+import Raft
 import RaftHost
 import RaftLog
 import RecordBatch
@@ -25,17 +26,21 @@ extension Replica: ShareLog {
         }
         // No entry is committed in the moment in which it is proposed.
         var isRefused = false
-        propose(.note(note.encoded())) { outcome in
+        propose(.note(note.encoded())) { [weak self] outcome in
             isRefused = true
             switch outcome {
             case .done, .uncopied: completion(.none)
             case .notLeader: completion(.notLeaderOrFollower)
+            case .refused where self?.isHandingOver == true: completion(.notLeaderOrFollower)
             // Share consumers know no other error for "try again here".
             case .refused: completion(.kafkaStorageError)
             }
         }
         return !isRefused
     }
+
+    /// Whether another replica was asked to take over; nothing is appended meanwhile.
+    private var isHandingOver: Bool { node.status.transferee != NodeID.none }
 
     func confirmLeader(completion: @escaping (KafkaError) -> Void) {
         readBarrier { completion($0 ? .none : .notLeaderOrFollower) }

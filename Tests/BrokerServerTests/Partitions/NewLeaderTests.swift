@@ -100,6 +100,21 @@ private final class CalmCluster: SimulatedCluster {
         }
     }
 
+    @Test func `a share group hears of no disk error while its leader hands over`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin([:])
+        let replica = try #require(cluster.leading?.partition.replica)
+        let other = try #require(replica.members.first { $0 != replica.nodeID })
+        replica.transferLeadership(to: other)
+        let runs = [ShareRun(first: 0, last: 0, deliveries: 1, state: .dead(.rejected))]
+        let note = ShareNote(group: "g", content: .change(runs))
+        var errors: [KafkaError] = []
+        let isWritten = replica.write(note) { errors.append($0) }
+        #expect(!isWritten)
+        #expect(errors == [.notLeaderOrFollower])
+    }
+
     @Test func `no dead letter is dropped while the topic's settings are not known`() throws {
         let cluster = try CalmCluster(seed: 1)
         defer { cluster.end() }
