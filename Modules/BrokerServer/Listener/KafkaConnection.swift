@@ -376,7 +376,8 @@ extension KafkaConnection {
     }
 
     private func write(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
-        guard bytes.readableBytes > 0 else { return }
+        // TLS flushes within a long write, so the connection may have ended in the write before.
+        guard bytes.readableBytes > 0, self.context != nil else { return }
         unsentBytes += bytes.readableBytes
         context.write(wrapOutboundOut(bytes), promise: nil)
     }
