@@ -76,16 +76,16 @@ public final class CheckBackRunner: Sendable {
 /// The most bytes of an answer, with all headers of HTTP.
 let answerBytesMax = 16 << 10
 
-/// Waits until a socket can be read or written.
+/// Waits until a socket or a pipe can be read or written.
 func wait(
     for events: Int32,
-    on socket: Int32,
+    on descriptor: Int32,
     until deadline: ContinuousClock.Instant
 ) throws(CheckBackError) {
     while true {
         let left = ContinuousClock.now.duration(to: deadline)
         guard left > .zero else { throw CheckBackError("it did not answer in time") }
-        var wanted = pollfd(fd: socket, events: Int16(events), revents: 0)
+        var wanted = pollfd(fd: descriptor, events: Int16(events), revents: 0)
         let count = poll(&wanted, 1, Int32(left / .milliseconds(1)) + 1)
         if count > 0 { return }
         if count < 0, errno != EINTR { throw CheckBackError("poll failed", code: errno) }
@@ -94,14 +94,14 @@ func wait(
 
 /// Reads until the other side has closed, or until `isEnough` says so.
 func readAll(
-    _ socket: Int32,
+    _ descriptor: Int32,
     until deadline: ContinuousClock.Instant,
     isEnough: ([UInt8]) -> Bool = { _ in false }
 ) throws(CheckBackError) -> [UInt8] {
     var (bytes, piece) = ([UInt8](), [UInt8](repeating: 0, count: 4_096))
     while !isEnough(bytes) {
-        try wait(for: POLLIN, on: socket, until: deadline)
-        let count = recv(socket, &piece, piece.count, Int32(MSG_DONTWAIT))
+        try wait(for: POLLIN, on: descriptor, until: deadline)
+        let count = read(descriptor, &piece, piece.count)
         if count == 0 { break }
         if count < 0, errno != EINTR, errno != EAGAIN {
             throw CheckBackError("its answer could not be read", code: errno)

@@ -7,8 +7,12 @@ func output(
     until deadline: ContinuousClock.Instant
 ) throws(CheckBackError) -> [UInt8] {
     var ends: [Int32] = [-1, -1]
-    guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0
-    else { throw CheckBackError("\(words[0]) could not be started", code: errno) }
+    // Not a socket: a program could not open that as /dev/stdout.
+    guard pipe(&ends) == 0 else {
+        throw CheckBackError("\(words[0]) could not be started", code: errno)
+    }
+    for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+    _ = fcntl(ends[0], F_SETFL, O_NONBLOCK)
     defer { close(ends[0]) }
     let environment =
         ["PATH=/usr/local/bin:/usr/bin:/bin"]
@@ -50,12 +54,12 @@ private let closeFrom: CloseFrom? = dlsym(nil, "posix_spawn_file_actions_addclos
 private func start(
     _ words: [String],
     _ environment: [String],
-    writingTo socket: Int32
+    writingTo descriptor: Int32
 ) -> (process: pid_t, code: Int32) {
     var actions = posix_spawn_file_actions_t()
     posix_spawn_file_actions_init(&actions)
     defer { posix_spawn_file_actions_destroy(&actions) }
-    posix_spawn_file_actions_adddup2(&actions, socket, 1)
+    posix_spawn_file_actions_adddup2(&actions, descriptor, 1)
     posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
     // Its errors go where the daemon's go: under systemd, to the journal.
     guard let closeFrom, closeFrom(&actions, 3) == 0 else { return (0, ENOSYS) }

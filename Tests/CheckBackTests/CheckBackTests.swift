@@ -36,6 +36,10 @@ import Testing
         )
     }
 
+    @Test func `a program may open its output by name`() async {
+        #expect(await ask(shell("echo commit >/dev/stdout")) == "commit")
+    }
+
     @Test func `a program that fails, hangs or talks without end has not answered`() async {
         #expect(await ask(shell("echo commit; exit 3")) == "failed: /bin/sh ended with status 3")
         #expect(await ask(shell("yes commit")) == "failed: its answer was too long")
