@@ -18,7 +18,7 @@ extension LogSink {
 public struct JournalSink: LogSink {
     private let identifier: String
     private let identity: [(name: String, value: String)]
-    private let fallback = StandardErrorSink(descriptor: 2)
+    var fallback = StandardErrorSink(descriptor: 2)
 
     /// Makes the sink.
     /// - Parameters:
@@ -62,7 +62,8 @@ public struct JournalSink: LogSink {
             }
             return sd_journal_sendv(&vectors, Int32(vectors.count))
         }
-        if result < 0 { fallback.write(entry) }
+        // The library reports success if there is no socket, as in a container without it.
+        if result < 0 || access(JournalBarrier.journalSocket, F_OK) != 0 { fallback.write(entry) }
     }
 
     /// Waits until journald has read every entry up to now, and found out which unit sent it.

@@ -209,6 +209,20 @@ private final class Recorder: LogSink {
         #expect(done.wait(timeout: .seconds(30)))
     }
 
+    @Test(.enabled(if: access("/run/systemd/journal", F_OK) != 0))
+    func `without the journal's socket a line goes to stderr`() {
+        var ends: [Int32] = [0, 0]
+        #expect(pipe(&ends) == 0)
+        defer { close(ends[0]) }
+        var sink = JournalSink(identifier: "brokerd")
+        sink.fallback = StandardErrorSink(descriptor: ends[1])
+        sink.write(LogEntry(level: .info, message: "line", label: "l"))
+        close(ends[1])
+        var bytes = [UInt8](repeating: 0, count: 64)
+        let count = read(ends[0], &bytes, bytes.count)
+        #expect(String(decoding: bytes.prefix(max(0, count)), as: UTF8.self) == "<6>line\n")
+    }
+
     @Test func `without a journal there is nothing to wait for`() {
         #expect(!JournalBarrier.wait(socket: "/absent/socket", timeout: .seconds(30)))
     }
