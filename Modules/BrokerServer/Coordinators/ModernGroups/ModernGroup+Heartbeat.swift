@@ -34,6 +34,7 @@ extension ModernGroup {
         let isJoining = beat.epoch == MemberHeartbeat.joining
         narrowTarget(of: &member, knownAs: oldID, isJoining: isJoining, context)
         put(member, as: beat.memberID, insteadOf: oldID)
+        if let pattern = member.subscription.pattern { noteRights(beat.visibility, for: pattern) }
     }
 
     /// The id under which the sender of a heartbeat is known, or will be.

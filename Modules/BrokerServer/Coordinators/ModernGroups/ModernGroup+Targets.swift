@@ -33,6 +33,10 @@ struct GroupPattern: Sendable {
     var matches: PatternMatches?
     /// The version of the metadata with which this coordinator has compared it last.
     var comparedVersion: MetadataVersion?
+    /// The keys of the visibilities for which its last comparison was begun.
+    var comparedKeys: Set<String> = []
+    /// Whether a member has come with other rights since then.
+    var hasNewRights = false
     /// It is not compared again before this.
     var notBefore = NIODeadline.distantPast
     /// Why it cannot be used.
@@ -287,9 +291,38 @@ extension ModernGroup {
     /// A pattern that has to be compared with the topics; `finishMatching` has to follow.
     func patternToMatch(_ context: GroupContext) -> String? {
         patterns.filter { _, pattern in
-            pattern.failure == nil && pattern.comparedVersion != context.topics.version
-                && pattern.notBefore <= context.now.uptime
+            // A new coordinator waits until it knows the rights of one of the members.
+            let isOld =
+                !pattern.comparedKeys.isEmpty && pattern.comparedVersion != context.topics.version
+            let isDue = isOld || pattern.hasNewRights
+            return isDue && pattern.failure == nil && pattern.notBefore <= context.now.uptime
         }.min { ($0.value.notBefore, $0.key) < ($1.value.notBefore, $1.key) }?.key
+    }
+
+    /// Has a pattern compared again if one of its members may see further topics.
+    mutating func noteRights(_ visibility: TopicVisibility, for text: String) {
+        guard var pattern = patterns[text], !pattern.hasNewRights,
+            !pattern.comparedKeys.contains(visibility.key)
+        else { return }
+        pattern.hasNewRights = true
+        pattern.notBefore = .distantPast
+        patterns[text] = pattern
+    }
+
+    /// Which names a pattern is compared with: those that its members see, and its former matches.
+    ///
+    /// A pattern can be made to fail, or to take long, only for names with a certain beginning.
+    /// With that its member could spell out the names of all other topics.
+    mutating func beginMatching(_ text: String) -> @Sendable (String) -> Bool {
+        var byKey: [String: TopicVisibility] = [:]
+        for member in members.values where member.subscription.pattern == text {
+            if let visibility = member.visibility { byKey[visibility.key] = visibility }
+        }
+        patterns[text]?.comparedKeys = Set(byKey.keys)
+        patterns[text]?.hasNewRights = false
+        let visibilities = Array(byKey.values)
+        let former = Set<String>(patterns[text]?.matches?.topics ?? [])
+        return { name in former.contains(name) || visibilities.contains { $0.includes(name) } }
     }
 
     /// Takes the topics that a pattern matches in a version of the metadata.

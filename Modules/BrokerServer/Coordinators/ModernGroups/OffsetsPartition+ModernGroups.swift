@@ -324,9 +324,10 @@ extension OffsetsPartition {
         }
         let (topics, version) = (context.topics, context.topics.version)
         let time = Duration.nanoseconds(settings.patternTimeMax.nanoseconds)
+        let isCompared = live.group.beginMatching(pattern)
         let compare: @Sendable () -> Result<[String], PatternError> = {
             do throws(PatternError) {
-                let names = topics.matchableNames
+                let names = topics.matchableNames.filter(isCompared)
                 return .success(try NamePattern(pattern).matches(among: names, within: time))
             } catch {
                 return .failure(error)

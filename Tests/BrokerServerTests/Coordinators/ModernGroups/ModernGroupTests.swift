@@ -222,6 +222,21 @@ import Testing
         #expect(driver.table.store.groups["g"]?.modern?.patterns == [:])
     }
 
+    @Test func `no refusal of a pattern tells of a topic that its member may not see`() throws {
+        driver.world.topics.set("secret", partitions: 1)
+        var beat = Driver.joining("a", topics: [])
+        // The comparison fails when it comes to the last two characters.
+        beat.pattern = #"t|sec\K"#
+        beat.visibility = TopicVisibility(key: "limited") { $0 != "secret" }
+        #expect(try driver.answer(beat).assignment == all)
+        (beat.epoch, beat.owned) = (1, all)
+        try driver.answer(beat)
+        driver.failOver()
+        driver.wait(milliseconds: 1_000)
+        for _ in 0..<2 { try driver.answer(beat) }
+        #expect(driver.group?.topicsInUse == ["t"])
+    }
+
     @Test func `a pattern that costs too much is refused by name`() throws {
         var beat = Driver.joining("a", topics: [])
         beat.pattern = "(t?){3000}"
