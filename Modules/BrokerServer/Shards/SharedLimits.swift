@@ -22,6 +22,8 @@ public final class SharedLimits: Sendable {
     let controllersClock = ControllersClock()
     /// How many partitions the fetch sessions of all clients hold.
     let sessionPartitions = Atomic(0)
+    /// How many partitions their share sessions hold.
+    let shareSessions = Mutex(ShareSessionRoom())
     /// How many messages all replicas hold back, half messages by their weight.
     let heldMessages = Atomic(0)
     /// The connections of clients.

@@ -14,7 +14,7 @@ struct SharePlace: Hashable, Sendable {
 /// not: it may still be working on the records.
 ///
 /// - Thread: the event loop of the connection.
-/// - Invariant: its partitions count towards the same limit as those of fetch sessions.
+/// - Invariant: its partitions are counted for its user in the `ShareSessionRoom`.
 final class ShareSession {
     let group: String
     /// The member, as a hash of its id.
@@ -24,17 +24,30 @@ final class ShareSession {
     private(set) var epoch: Int32 = 1
     /// Whether the member has ended it, and so wants no more records.
     private(set) var isClosed = false
+    private let user: Principal
     private let counts: SharedLimits
     private let totalMax: Int
 
-    init(group: String, member: String, _ broker: Broker) {
+    init(group: String, member: String, user: Principal, _ broker: Broker) {
+        self.user = user
         self.group = group
         holder = Self.holder(member)
         counts = broker.shard.shared.limits
-        totalMax = FetchSession.partitionsMax(of: broker)
+        // A partition takes far less memory here than in a fetch session.
+        totalMax = 2 * FetchSession.partitionsMax(of: broker)
     }
 
-    deinit { counts.sessionPartitions.wrappingSubtract(places.count, ordering: .relaxed) }
+    deinit { release(places.count) }
+
+    private func release(_ count: Int) {
+        counts.shareSessions.withLock { [user] in $0.release(count, of: user) }
+    }
+
+    private func take(_ count: Int) -> Bool {
+        counts.shareSessions.withLock { [user, totalMax] in
+            $0.take(count, for: user, totalMax: totalMax)
+        }
+    }
 
     private static func holder(_ member: String) -> UInt64 { xxh64(Array(member.utf8)) }
 
@@ -49,7 +62,12 @@ final class ShareSession {
     ) throws(KafkaError) -> ShareSession {
         let (service, key) = (connection.broker.shard.shares, ObjectIdentifier(connection))
         guard epoch != 0 else {
-            let session = ShareSession(group: group, member: member, connection.broker)
+            let session = ShareSession(
+                group: group,
+                member: member,
+                user: connection.principal,
+                connection.broker
+            )
             service.sessions[key] = session
             return session
         }
@@ -72,10 +90,10 @@ final class ShareSession {
         var seen = Set(forgotten)
         let new = (places + added).filter { seen.insert($0).inserted }
         let more = new.count - places.count
-        let total = counts.sessionPartitions.wrappingAdd(more, ordering: .relaxed).newValue
-        guard more <= 0 || (total <= totalMax && new.count <= FetchSession.partitionsMax) else {
-            counts.sessionPartitions.wrappingSubtract(more, ordering: .relaxed)
-            return false
+        if more > 0 {
+            guard new.count <= FetchSession.partitionsMax, take(more) else { return false }
+        } else if more < 0 {
+            release(-more)
         }
         places = new
         return true

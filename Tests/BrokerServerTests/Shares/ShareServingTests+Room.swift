@@ -30,6 +30,37 @@ extension ShareServingTests {
         return Set(all.joined())
     }
 
+    @Test func `fetch sessions that fill their room keep no member out`() async throws {
+        let memoryMax = 4 << 20
+        let (broker, client) = try await start(change: { $0.limits.memoryMax = memoryMax })
+        var topic = FetchRequest.FetchTopic()
+        topic.topic = "t"
+        topic.partitions = (0..<Int32(memoryMax / 8 / 512)).map { number in
+            var partition = FetchRequest.FetchTopic.FetchPartition()
+            partition.partition = number
+            return partition
+        }
+        var request = FetchRequest()
+        (request.sessionEpoch, request.topics) = (0, [topic])
+        let answer = try await client.call(.fetch, 12, request, FetchResponse.self)
+        #expect(answer.sessionId != 0)
+        let member = try await ShareMember("1", broker)
+        let response = try await member.call(member.requests.fetch())
+        #expect(response.errorCode == 0)
+        await client.close()
+        try await broker.stop()
+    }
+
+    @Test func `the sessions of one user take half of the room that is left`() {
+        var room = ShareSessionRoom()
+        let wishes: [(String, Int)] = [("a", 50), ("a", 1), ("b", 26), ("b", 25), ("c", 1)]
+        let given = wishes.map { room.take($0.1, for: Principal($0.0), totalMax: 100) }
+        #expect(given == [true, false, false, true, true])
+        room.release(50, of: Principal("a"))
+        let isGiven = room.take(24, for: Principal("b"), totalMax: 100)
+        #expect(isGiven)
+    }
+
     @Test(arguments: [1, 3])
     func `invented names give up their places when another group needs one`(shards: Int)
         async throws
