@@ -20,6 +20,8 @@ struct ShareDeadLetters: Sendable {
     private static let unpackedBytesMax = 8 << 20
     /// The largest record that a letter holds; the rest of its batch is for the history.
     private static let recordBytesMax = WriteRecordsRequest.batchBytesMax - 4_096
+    /// The most headers that are copied: each takes about 100 bytes of memory, however short it is.
+    private static let headersMax = 100_000
 
     /// A record as it stands in its batch: once it is read, its headers take far more memory.
     private typealias Stored = (bytes: ArraySlice<UInt8>, timestampDelta: Int64)
@@ -90,8 +92,9 @@ struct ShareDeadLetters: Sendable {
     /// Reads a record, unless no letter can hold it.
     private static func copy(of stored: Stored) -> Record? {
         guard stored.bytes.count <= recordBytesMax else { return nil }
-        var one = RecordIterator(Array(stored.bytes), count: 1)
-        return one.next().flatMap { size(of: $0) <= recordBytesMax ? $0 : nil }
+        var one = RecordIterator(Array(stored.bytes), count: 1, headersMax: headersMax + 1)
+        guard let record = one.next(), record.headers.count <= headersMax else { return nil }
+        return size(of: record) <= recordBytesMax ? record : nil
     }
 
     /// At least the bytes that a record takes in a batch.

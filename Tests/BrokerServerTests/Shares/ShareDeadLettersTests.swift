@@ -70,6 +70,18 @@ import Testing
         #expect(letters.last == 1 && letters.records.count == 2)
     }
 
+    @Test func `a record with very many short headers is not copied`() {
+        let many = [Record.Header](repeating: Record.Header(key: [], value: nil), count: 100_001)
+        var builder = RecordBatchBuilder()
+        builder.append(key: nil, value: [1], headers: many, timestamp: 10)
+        let batch = ByteBuffer(bytes: builder.build())
+        let given = ShareRun(first: 0, last: 0, deliveries: 1, state: .dead(.rejected))
+        let origin = DeadLetter(reason: "", deliveries: 0, topic: "t", partition: 0, timestamp: -1)
+        let letters = ShareDeadLetters(of: [given], in: batch, from: origin)
+        let reasons = letters.records.compactMap { DeadLetter($0.headers)?.reason }
+        #expect(reasons == ["rejected; the record is too large" + DeadLetter.withoutContent])
+    }
+
     /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
     @Test(.enabled(if: TestBuild.isOptimised))
     func `the headers of a record that no letter can hold are not read`() {
