@@ -38,7 +38,10 @@ final class ShareOffsets {
             let pending = PendingAnswers<ShareOffsetAnswer>(count: part.count) { [self] in
                 answers += $0
                 guard answers.count < questions.count else { return completion(answers) }
-                broker.shard.nextTurn.run(askNext)
+                // The turn may come after the broker's shutdown.
+                broker.shard.nextTurn.run { [broker = self.broker] in
+                    withExtendedLifetime(broker) { askNext() }
+                }
             }
             for (place, question) in part.enumerated() {
                 attempt(question, until: deadline) { pending.settle(place, $0) }
