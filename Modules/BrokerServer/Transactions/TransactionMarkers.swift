@@ -34,9 +34,13 @@ final class TransactionMarkers: TransactionMarkerSender {
 
     private unowned let broker: Broker
     private let calls: BrokerCalls<EndedTransaction, Int16>
+    /// Hundreds of transactions may time out at once, each with hundreds of partitions.
+    private let budget: TurnBudget
     /// What is tried again, and when.
     private var failed: [(delivery: Delivery, time: NIODeadline)] = []
 
+    /// The most attempts in one turn of the loop.
+    static let turnMax = 1_000
     /// Between two attempts; each pause is twice as long as the one before.
     private static let pauses = (first: TimeAmount.milliseconds(100), last: TimeAmount.seconds(3))
     /// After so many attempts, about half a minute, a warning is logged.
@@ -48,6 +52,7 @@ final class TransactionMarkers: TransactionMarkerSender {
 
     init(_ broker: Broker) {
         self.broker = broker
+        budget = TurnBudget(broker.shard.nextTurn, stepsMax: Self.turnMax)
         calls = BrokerCalls(eventLoop: broker.eventLoop) { [unowned broker] target, endings, done in
             broker.call(target, WriteTransactionMarkersRequest(markers: endings)) {
                 done($0?.errorCodes)
@@ -77,6 +82,10 @@ final class TransactionMarkers: TransactionMarkerSender {
     }
 
     private func attempt(_ delivery: Delivery) {
+        budget.run { [weak self] in self?.send(delivery) }
+    }
+
+    private func send(_ delivery: Delivery) {
         guard delivery.isWanted() else { return }
         let ending = delivery.ending
         guard let info = broker.metadata.partition(ending.topic, ending.partition) else {

@@ -98,6 +98,19 @@ import Testing
         }
     }
 
+    @Test func `a flood of markers is spread over turns of the loop`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        let count = TransactionMarkers.turnMax
+        for producer in 0...count { stage.end(producer: Int64(producer)) }
+        stage.manual.settle()
+        let first = try #require(stage.others.calls.first)
+        first.answer(Array(repeating: 0, count: count))
+        #expect(stage.others.calls.count == 1)
+        stage.manual.loop.advanceTime(by: .milliseconds(1))
+        #expect(stage.others.calls.last?.markers.count == 1)
+    }
+
     @Test func `one call after the other goes to a broker, with all that waits`() throws {
         let stage = try Stage()
         stage.end(producer: 1)

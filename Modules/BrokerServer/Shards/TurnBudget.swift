@@ -1,0 +1,45 @@
+import DequeModule
+
+/// Limits how many steps of some work begin before the event loop looks at its sockets again.
+///
+/// It counts steps and not time, since most of their cost comes later: when their entries are
+/// written and applied.
+///
+/// - Thread: one event loop.
+/// - Invariant: while there is no room, the next turn has been asked for.
+final class TurnBudget {
+    private let nextTurn: NextTurn
+    private let stepsMax: Int
+    private var steps = 0
+    private var waiting: Deque<() -> Void> = []
+    private var isTurnScheduled = false
+
+    init(_ nextTurn: NextTurn, stepsMax: Int) {
+        self.nextTurn = nextTurn
+        self.stepsMax = stepsMax
+    }
+
+    /// Whether another step may begin in this turn.
+    var hasRoom: Bool { steps < stepsMax }
+
+    /// Counts steps that have begun.
+    func spend(_ count: Int) {
+        steps += count
+        // The next turn is asked for early, so that usually nothing has to wait for it.
+        guard steps >= stepsMax / 2, !isTurnScheduled else { return }
+        isTurnScheduled = true
+        nextTurn.run(beginTurn)
+    }
+
+    /// Does one step: at once if there is room, and else after those that wait already.
+    func run(_ step: @escaping () -> Void) {
+        guard hasRoom else { return waiting.append(step) }
+        step()
+        spend(1)
+    }
+
+    private func beginTurn() {
+        (steps, isTurnScheduled) = (0, false)
+        while hasRoom, let step = waiting.popFirst() { run(step) }
+    }
+}

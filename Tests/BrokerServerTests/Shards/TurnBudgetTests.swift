@@ -1,0 +1,21 @@
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+@Suite struct TurnBudgetTests {
+    @Test func `steps beyond the budget wait for later turns, in their order`() {
+        let loop = EmbeddedEventLoop()
+        let budget = TurnBudget(NextTurn(eventLoop: loop), stepsMax: 4)
+        var done: [Int] = []
+        for number in 0..<10 { budget.run { done.append(number) } }
+        loop.run()
+        #expect(done.count == 4)
+        loop.advanceTime(by: .microseconds(100))
+        #expect(done.count == 8)
+        loop.advanceTime(by: .milliseconds(1))
+        #expect(done == Array(0..<10))
+        #expect(budget.hasRoom)
+    }
+}
