@@ -47,6 +47,10 @@ final class DelayService {
 
     let eventLoop: any EventLoop
     let metrics: DelayMetrics
+    /// For the overdue half messages of all partitions.
+    let checkBudget: TurnBudget
+    /// For the due messages of all partitions.
+    private let readBudget: TurnBudget
     /// The partitions that have held messages.
     var partitions: [RaftGroupID: Partition] = [:]
     /// Whether the broker is shutting down: no held message is written any more.
@@ -70,6 +74,10 @@ final class DelayService {
     private var nextWaitingLine: [HeldMessage.Kind: Int64] = [:]
 
     private static let bytesUnderWayMax = 16 << 20
+    /// A shorter message counts as so long: it is as much work for the loop.
+    private static let messageBytesMin = 256
+    /// A batch is about as much work as so many of its messages.
+    private static let batchSteps = 20
     /// How often waiting readers look for room; the end of a reservation wakes nobody.
     private static let roomPause = TimeAmount.milliseconds(4)
     private static let askedMax = 4
@@ -77,6 +85,8 @@ final class DelayService {
     init(_ shard: Shard) {
         eventLoop = shard.eventLoop
         metrics = DelayMetrics(shard.metrics.registry)
+        checkBudget = TurnBudget(shard.nextTurn, stepsMax: 1_000)
+        readBudget = TurnBudget(shard.nextTurn, stepsMax: 8_000)
         settings = shard.options.delays
         limits = shard.shared.limits
         logger = shard.logger
@@ -115,10 +125,18 @@ final class DelayService {
 // MARK: Room for batches
 
 extension DelayService {
-    private var hasRoom: Bool { bytesUnderWay.load(ordering: .relaxed) < Self.bytesUnderWayMax }
+    private var hasRoom: Bool {
+        readBudget.hasRoom && bytesUnderWay.load(ordering: .relaxed) < Self.bytesUnderWayMax
+    }
 
     /// Whether a batch may be read at once; nobody passes those who wait.
     var mayRead: Bool { readers.isEmpty && hasRoom }
+
+    /// Takes room for a batch of messages with these lengths.
+    func reserve(lengths: [Int]) -> Reservation {
+        readBudget.spend(Self.batchSteps + lengths.count)
+        return Reservation(lengths.reduce(0) { $0 + max($1, Self.messageBytesMin) }, self)
+    }
 
     /// Calls back when one batch may be read, after all who have waited longer.
     func waitToRead(_ turn: @escaping () -> Void) {

@@ -110,7 +110,7 @@ final class DueMessageWriter {
             notBefore = now + Self.gatheringMilliseconds
         }
         // It gives its bytes back when the last closure lets it go, however that comes about.
-        let batch = DelayService.Reservation(messages.reduce(0) { $0 + $1.length }, service)
+        let batch = service.reserve(lengths: messages.map(\.length))
         (isReading, underWay) = (true, underWay + 1)
         if kind == .dead { readLetters(messages, batch) } else { readDue(messages, batch, now) }
     }

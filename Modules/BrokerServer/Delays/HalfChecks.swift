@@ -48,8 +48,9 @@ final class HalfChecks {
     /// Those that were never asked about, and the others; each in the order of `since`.
     private var queues: [Deque<Waiting>] = [[], []]
     private var isWaitingForRoom = false
+    private var isWaitingForTurn = false
 
-    /// The most that are looked at in one turn of the loop.
+    /// The most that are looked at before other partitions go on.
     private static let turnMax = 500
 
     init(_ leader: DelayLeader) { self.leader = leader }
@@ -96,6 +97,8 @@ final class HalfChecks {
             let place = times[0] <= times[1] ? 0 : 1
             guard times[place] <= end, var one = queues[place].first else { return }
             if let check, isUndecided(one), !service.mayAsk(check) { return waitForRoom(at: check) }
+            guard service.checkBudget.hasRoom else { return waitForTurn() }
+            service.checkBudget.spend(1)
             queues[place].removeFirst()
             guard isUndecided(one) else { continue }
             one.attempts += 1
@@ -119,6 +122,15 @@ final class HalfChecks {
         isWaitingForRoom = true
         service.waitForRoom(at: check) { [weak self] in
             self?.isWaitingForRoom = false
+            self?.tick()
+        }
+    }
+
+    private func waitForTurn() {
+        guard !isWaitingForTurn else { return }
+        isWaitingForTurn = true
+        service.checkBudget.run { [weak self] in
+            self?.isWaitingForTurn = false
             self?.tick()
         }
     }

@@ -1,4 +1,5 @@
 import NIOCore
+import NIOEmbedded
 import Synchronization
 import Testing
 
@@ -22,5 +23,16 @@ import Testing
         try await eventually { turns.taken.withLock { $0 } == [0, 1, 2] }
         #expect(try await broker.reference.run { $0.shard.delays.mayRead })
         try await broker.stop()
+    }
+
+    @Test func `after many short messages the next ones wait for another turn`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let service = manual.broker.shard.delays
+        _ = service.reserve(lengths: Array(repeating: 1, count: 10_000))
+        manual.settle()
+        #expect(!service.mayRead)
+        manual.loop.advanceTime(by: .milliseconds(1))
+        #expect(service.mayRead)
     }
 }
