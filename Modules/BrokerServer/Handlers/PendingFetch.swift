@@ -339,7 +339,8 @@ extension PendingFetch {
         reserve(taken - room)
         items[place].isCold = false
         if place == coldFirst, taken > 0 { dropBatches(behind: place, toFit: bytesMax) }
-        readCold(from: place + 1, bytesMax: bytesMax)
+        // With many fetches, some read has always returned: the loop would never run out of tasks.
+        broker.shard.coldReadBudget.run { self.readCold(from: place + 1, bytesMax: bytesMax) }
     }
 
     /// Drops what later partitions have from memory, beginning with the last, until the rest fits.

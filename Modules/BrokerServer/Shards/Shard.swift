@@ -39,6 +39,8 @@ final class Shard {
     private(set) lazy var listTurns = WideTurns(nextTurn)
     /// Fetches of some dozen partitions that were woken; they do not wait behind wide ones either.
     private(set) lazy var wakeTurns = WideTurns(nextTurn)
+    /// For fetches that go on after a read from the disk.
+    private(set) lazy var coldReadBudget = TurnBudget(nextTurn, stepsMax: 1_000)
     /// The produce requests that are under way.
     private(set) lazy var produces = ProduceTable(self)
     /// Looks into the records that clients produce.
