@@ -137,21 +137,31 @@ public final class RaftManager {
     public func connect(to sender: any RaftSender) { self.sender = sender }
 
     /// Starts the clock of all groups.
-    public func startTicking() { scheduleTick() }
+    public func startTicking() { scheduleTick(in: options.tick) }
 
     /// Has the loop tick once; a task that repeats itself would make promises, ten times a second.
-    private func scheduleTick() {
+    private func scheduleTick(in time: TimeAmount) {
         let clock = Clock(manager: NIOLoopBound(self, eventLoop: eventLoop))
         // It fails when the loop has ended, and with it every group.
-        nextTick = try? eventLoop.scheduleCallback(in: options.tick, handler: clock)
+        nextTick = try? eventLoop.scheduleCallback(in: time, handler: clock)
+    }
+
+    private func tickAndScheduleNext() {
+        let start = eventLoop.now
+        scheduleTick(in: options.tick)
+        tick()
+        // The loop reads no socket while a task is due, so slow ticks need a pause between them.
+        let pause = TimeAmount.nanoseconds(options.tick.nanoseconds / 2)
+        guard eventLoop.now - start > pause, let nextTick else { return }
+        nextTick.cancel()
+        scheduleTick(in: pause)
     }
 
     private struct Clock: NIOScheduledCallbackHandler, Sendable {
         let manager: NIOLoopBound<RaftManager>
 
         func handleScheduledCallback(eventLoop: some EventLoop) {
-            manager.value.scheduleTick()
-            manager.value.tick()
+            manager.value.tickAndScheduleNext()
         }
     }
 
@@ -167,6 +177,7 @@ public final class RaftManager {
     public func shutdown() {
         eventLoop.preconditionInEventLoop()
         nextTick?.cancel()
+        nextTick = nil
         tickWork = []
         for replica in table.replicas { retire(replica) }
         table.removeAll()

@@ -1,5 +1,6 @@
 import Disk
 import Model
+import NIOCore
 import NIOEmbedded
 import Raft
 import RaftHost
@@ -230,5 +231,21 @@ import Testing
         _ = cluster.run(ticks: 40) { !rounds(cluster).isEmpty }
         #expect(!rounds(cluster).isEmpty)
         #expect(Set(before).isDisjoint(with: rounds(cluster).map(\.number)))
+    }
+
+    @Test func `a slow tick is followed by a pause in which heartbeats can be read`() throws {
+        let cluster = HostCluster()
+        try cluster.startGroup()
+        let manager = try #require(cluster.waitForLeader()?.manager)
+        let loop = cluster.loop
+        var ends: [NIODeadline] = []
+        manager.onTick { _ in
+            if ends.isEmpty { loop.advanceTime(by: .milliseconds(99)) }
+            ends.append(loop.now)
+        }
+        loop.advanceTime(by: .milliseconds(300))
+        try #require(ends.count >= 2)
+        let pause: TimeAmount = ends[1] - ends[0]
+        #expect(pause == .milliseconds(50))
     }
 }
