@@ -24,6 +24,8 @@ final class ConsoleHandler: ChannelInboundHandler {
     private var isClosing = false
     /// How many requests were answered since the socket was read last.
     private var answerCount = 0
+    /// Whether `routes` owes an answer; the socket is not read meanwhile.
+    private var awaitsRoutes = false
     /// Thousands that come together would keep the event loop from everybody else.
     private static let answersPerReadMax = 4
     /// About what the head of an answer takes in memory.
@@ -116,6 +118,7 @@ final class ConsoleHandler: ChannelInboundHandler {
         )
         let loop = context.eventLoop
         let bound = NIOLoopBound((self, context), eventLoop: loop)
+        awaitsRoutes = true
         routes.answer(request) { response in
             loop.execute { bound.value.0.send(response, to: head, bound.value.1) }
         }
@@ -139,10 +142,16 @@ final class ConsoleHandler: ChannelInboundHandler {
             unsentCount -= 1
             connections.releaseUnsent(bytes)
         }
+        awaitsRoutes = false
+        // Within this call NIO delivers the next request, if it has held one back.
         write(response, to: head, context, sent: sent)
+        if !awaitsRoutes { answerCount = 0 }
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) { answerCount = 0 }
+    func channelReadComplete(context: ChannelHandlerContext) {
+        // NIO also calls this after each request that it has held back.
+        if !awaitsRoutes { answerCount = 0 }
+    }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard !isClosing else { return }

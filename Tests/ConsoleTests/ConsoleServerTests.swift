@@ -153,6 +153,19 @@ private final class Client {
         }
     }
 
+    @Test func `the routes get only the first requests of those that come together`() async throws {
+        try await serve(routes: Echo()) { port in
+            let request = "GET /a HTTP/1.1\r\nhost: x\r\n\r\n"
+            let client = try Client(port)
+            for _ in 0..<10 {
+                client.send(request)
+                #expect(client.some().hasPrefix("HTTP/1.1 200 "))
+            }
+            client.send(String(repeating: request, count: 10))
+            #expect(client.rest().contains("HTTP/1.1 429 "))
+        }
+    }
+
     @Test func `requests that come together get the same metrics`() async throws {
         try await serve { port in
             let both = ask(port, "GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n" + get("/metrics"))
