@@ -177,6 +177,29 @@ import Testing
         }
     }
 
+    @Test func `requests far behind in one read are not looked at before their turn`() async throws
+    {
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
+            options.waitingRequestsMax = 1
+        }
+        try await Peers.with(change: change) { peers in
+            let body =
+                #"{\#(header),"raft_group_id":9,"topic_id":"\#(id)","topic_name":"t","#
+                + #""partition_id":0}"#
+            var bytes = ByteBuffer()
+            for _ in 0..<5 {
+                bytes.writeInteger(InterBrokerRequestType.stopPartitionRaftGroup.rawValue)
+                bytes.writeInteger(Int32(body.utf8.count))
+                bytes.writeString(body)
+            }
+            bytes.writeInteger(Int32(-1))
+            let raw = try await RawPeer(to: peers.address)
+            await raw.send(bytes)
+            _ = try await raw.closed()
+            #expect(raw.answers().count > 1)
+        }
+    }
+
     @Test func `requests beyond the waiting limit wait in the socket`() async throws {
         let change: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
             options.waitingRequestsMax = 1

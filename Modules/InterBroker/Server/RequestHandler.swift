@@ -72,8 +72,18 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosing else { return }
         decoder.append(unwrapInboundIn(data))
+        takeRequests()
+    }
+
+    /// Cuts the next requests from what has arrived, and goes on with the first one.
+    ///
+    /// One read may bring thousands; those beyond the limit stay in the decoder.
+    private func takeRequests() {
         do {
-            while let frame = try decoder.next() { waiting.append(frame) }
+            while waiting.count <= shared.options.waitingRequestsMax, let frame = try decoder.next()
+            {
+                waiting.append(frame)
+            }
         } catch {
             let refusal = Self.refusal(of: error)
             shared.refusals.record(refusal, from: peer)
@@ -103,7 +113,7 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard running == nil, !isClosing, context?.channel.isWritable == true,
             let frame = waiting.popFirst()
         else { return }
-        if isReadWithheld {
+        if isReadWithheld, waiting.count < shared.options.waitingRequestsMax {
             isReadWithheld = false
             context?.read()
         }
@@ -135,8 +145,7 @@ final class RequestHandler: ChannelDuplexHandler, RemovableChannelHandler {
             close()
         case .continue:
             write(reply.outcome)
-            startNext()
-            updateTimer()
+            if !isClosing { takeRequests() }
         case .stream(let acceptor, let hello, let header):
             guard waiting.isEmpty, decoder.pendingBytes == 0 else {
                 refuse(.badFrame, "bytes behind a RaftStream request")
