@@ -123,7 +123,11 @@ extension KafkaConnection {
         watch()
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+    func handlerRemoved(context: ChannelHandlerContext) {
+        // A socket that the kernel refuses to watch is closed without `channelInactive`.
+        if self.context != nil { broker.clients.closed(self) }
+        self.context = nil
+    }
 
     func channelInactive(context: ChannelHandlerContext) {
         isClosing = true
