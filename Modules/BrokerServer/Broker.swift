@@ -289,7 +289,7 @@ extension Broker {
     func metadataWasCurrent(at time: NIODeadline) {
         if others.number == 0 { others.tellAll { $0.metadataWasCurrent(at: time) } }
         metadata.lastCurrent = time
-        shard.shared.limits.mayHaveOldSettings = false
+        shard.hasCaughtUp = true
     }
 
     /// Calls back once the metadata is on disk as this broker knows it.

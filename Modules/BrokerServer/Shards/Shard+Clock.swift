@@ -85,7 +85,7 @@ extension Shard {
 
     /// The time by which records grow old, in Unix milliseconds; nil while nothing does.
     var retentionTime: Int64? {
-        guard !shared.limits.mayHaveOldSettings else { return nil }
+        guard hasCaughtUp || !shared.limits.mayHaveOldSettings else { return nil }
         return shared.limits.controllersClock.earlier(unix: unixMilliseconds, uptime: uptime)
     }
 

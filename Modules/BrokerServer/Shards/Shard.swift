@@ -87,6 +87,8 @@ final class Shard {
     var recentStarts: [RaftGroupID: RequestID] = [:]
     /// Whether the controllers had a leader at the last tick.
     private(set) var hearsControllers = false
+    /// Whether the metadata here have been as new as the controllers' since the start.
+    var hasCaughtUp = false
     var preferredLeaders = PreferredLeaders()
     /// By the paths of the data directories; only the first shard has any.
     var readerWatches: [String: HangWatch] = [:]

@@ -40,9 +40,9 @@ public final class SharedLimits: Sendable {
     let history = MetricHistory()
     private let oldSettings = Atomic(false)
 
-    /// Whether the metadata come from a damaged file, and no controller has completed them yet.
+    /// Whether the metadata of the start may have settings that were replaced long ago.
     ///
-    /// They may have settings that were replaced long ago, so nothing is deleted by them.
+    /// Then a shard deletes nothing until it has caught up with the controllers.
     var mayHaveOldSettings: Bool {
         get { oldSettings.load(ordering: .relaxed) }
         set { oldSettings.store(newValue, ordering: .relaxed) }

@@ -115,6 +115,17 @@ import Testing
         try await third.stop()
     }
 
+    @Test func `each shard waits for its own settings`() async throws {
+        let broker = try await TestBroker.start(shards: 2, answers: false)
+        try await broker.reference.run { $0.shard.shared.limits.mayHaveOldSettings = true }
+        _ = try await broker.reference.all { one in
+            if one.others.number == 1 { one.metadataWasCurrent(at: .now()) }
+        }
+        let waits = try await broker.reference.all { $0.shard.retentionTime == nil }
+        #expect(waits == [true, false])
+        try await broker.stop()
+    }
+
     @Test func `what follows a gap is not written; what fills it is`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
