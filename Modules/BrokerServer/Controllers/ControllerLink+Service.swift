@@ -24,7 +24,7 @@ extension ControllerLink {
     private func heartbeats(of broker: BrokerReference) async {
         var wantsGroups = true
         var epoch = await configuration.orders?.newest
-        try? await broker.run { $0.shard.awaitClock() }
+        try? await broker.run { $0.shard.awaitControllers() }
         while !Task.isCancelled {
             let start = ContinuousClock.now
             do {

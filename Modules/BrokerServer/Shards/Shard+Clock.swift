@@ -18,17 +18,13 @@ final class ControllersClock: Sendable {
     private static let unknown = Int64.max
     /// The same for the time that most clocks have reached.
     private let reached = Atomic(unknown)
-    /// The uptime in milliseconds from which this machine's clock counts without that of the
-    /// controllers.
-    private let waitEnd = Atomic(Int64(0))
+    private let isAwaited = Atomic(false)
     private let differs = Atomic(false)
     /// Clocks that differ by less count as equal; milliseconds.
     private static let tolerance: Int64 = 60_000
-    /// How long nothing is too old because no controller answers; milliseconds.
-    private static let waitMax: Int64 = 600_000
 
     /// Waits for the controllers' time: nothing is too old before.
-    func await(uptime: Int64) { waitEnd.store(uptime + Self.waitMax, ordering: .relaxed) }
+    func beginWaiting() { isAwaited.store(true, ordering: .relaxed) }
 
     /// Notes the controllers' time.
     ///
@@ -70,7 +66,7 @@ final class ControllersClock: Sendable {
         guard difference == Self.unknown else {
             return min(unix, uptime + difference + Self.tolerance)
         }
-        return uptime < waitEnd.load(ordering: .relaxed) ? nil : unix
+        return isAwaited.load(ordering: .relaxed) ? nil : unix
     }
 
     /// A time as it may be stored: that of the cluster, if it is far behind that.
@@ -97,8 +93,11 @@ extension Shard {
         shared.limits.controllersClock.raised(time, uptime: uptime)
     }
 
-    /// Begins to wait for the controllers' time.
-    func awaitClock() { shared.limits.controllersClock.await(uptime: uptime) }
+    /// Begins to wait for the controllers' time, and for the changes that this broker has missed.
+    func awaitControllers() {
+        shared.limits.mayHaveOldSettings = true
+        shared.limits.controllersClock.beginWaiting()
+    }
 
     /// Compares this machine's clock with the controllers'; called with each heartbeat.
     func compareClock(with time: Int64, ofBrokers brokers: Int64?) {

@@ -126,6 +126,19 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `nothing grows old after a start until the settings are current`() async throws {
+        let broker = try await TestBroker.start(answers: false)
+        try await broker.reference.run { one in
+            one.shard.awaitControllers()
+            // A heartbeat tells the time before the metadata are pulled.
+            one.shard.compareClock(with: one.unixMilliseconds, ofBrokers: nil)
+        }
+        #expect(try await broker.reference.run { $0.shard.retentionTime == nil })
+        try await broker.reference.run { $0.metadataWasCurrent(at: .now()) }
+        #expect(try await broker.reference.run { $0.shard.retentionTime != nil })
+        try await broker.stop()
+    }
+
     @Test func `what follows a gap is not written; what fills it is`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
