@@ -21,7 +21,7 @@ struct MetadataFrame: Equatable, Sendable {
     let version: MetadataVersion
     let text: [UInt8]
 
-    private static let headBytes = 28
+    fileprivate static let headBytes = 28
 
     static func snapshot(_ text: [UInt8], at version: MetadataVersion) -> Self {
         Self(kind: .snapshot, previous: 0, version: version, text: text)
@@ -153,6 +153,24 @@ struct MetadataJournalContent {
             damage = "\(error)"
         }
         self.metadata = metadata
+    }
+
+    /// Whether the part of the file that was not read may be a write that a crash has cut short.
+    ///
+    /// If not, changes that were stored are hidden there.
+    func mayEndTorn(_ file: any OpenFile) throws -> Bool {
+        let size = try file.size()
+        let rest = try file.read(Int(clamping: size - min(end, size)), at: end)
+        let head = MetadataFrame.headBytes
+        guard rest.count > head else { return true }
+        for place in 0..<rest.count - head
+        where rest.word(at: place + 8, as: UInt32.self) == MetadataFrame.Kind.command.rawValue {
+            let frame = try? MetadataFrame.read(from: file, at: end + UInt64(place), size: size)
+            if frame != nil { return false }
+        }
+        // A crash leaves too few bytes, or zeros, which no text has.
+        let count = Int(rest.word(at: 4, as: UInt32.self))
+        return count == 0 || count > rest.count - head || rest[head..<head + count].contains(0)
     }
 }
 

@@ -78,10 +78,17 @@ public final class MetadataJournal {
             let content = try MetadataJournalContent(of: file)
             guard content.metadata.clusterID == cluster else { return nil }
             if let damage = content.damage {
-                BrokerLogLines.metadataCopyDamaged(path, content.metadata.version, damage, logger)
                 // The file stays until the next change replaces it: another start, or a recovery of
                 // the controllers, must see the damage, too.
                 wasReadInPart = true
+                let known = content.metadata
+                // Users and rights that were removed behind the damage must not come back.
+                if !known.users.isEmpty || !known.accessRules.isEmpty, try !content.mayEndTorn(file)
+                {
+                    BrokerLogLines.metadataCopyUnreadable(path, damage, logger)
+                    return nil
+                }
+                BrokerLogLines.metadataCopyDamaged(path, known.version, damage, logger)
                 return content.metadata
             }
             ending = Ending(

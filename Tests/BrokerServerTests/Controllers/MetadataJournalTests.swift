@@ -139,6 +139,36 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(arguments: ["length", "text", "last text", "torn"])
+    func `damage brings no removed right back`(fault: String) async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        let rules = [AccessRule(.allow, "User:gone", .read, .topic("t"))]
+        var place = 0
+        for change in [
+            AccessRuleChange(added: rules, removed: []),
+            AccessRuleChange(added: [], removed: rules),
+        ] {
+            place = Int(try await Self.stored(by: first).end)
+            try await first.reference.run { broker in
+                _ = (broker.controllers as? TestController)?.commit(.changeAccessRules(change))
+            }
+        }
+        if fault != "last text" { try await first.createTopic("u") }
+        try await first.stop()
+        var bytes = try #require(first.files.contents(of: Self.path))
+        switch fault {
+        case "torn": bytes = Array(bytes[..<(place + 40)])
+        case "length": bytes[place + 7] ^= 1
+        default: bytes[place + 40] ^= 1
+        }
+        first.files.replaceContents(of: Self.path, with: bytes)
+        let second = try await TestBroker.start(after: first, answers: false)
+        let known = try await second.reference.run { $0.metadata.cluster.accessRules }
+        #expect(known == (fault == "torn" ? rules : []))
+        try await second.stop()
+    }
+
     @Test func `what follows a gap is not written; what fills it is`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
