@@ -3,6 +3,7 @@ public import InterBroker
 import InterBrokerProtocol
 public import Model
 import NIOCore
+import RecordBatch
 import Synchronization
 
 /// What a broker remembers of the controllers over restarts: the cluster, the newest epoch, and
@@ -10,6 +11,8 @@ import Synchronization
 ///
 /// - Shape: the file `broker.json` in the data directory; JSON with sorted keys, replaced as a
 ///   whole (new file, sync, rename, sync of the directory), so that it is never half written.
+///   A first field `checksum` has the CRC-32C of all bytes behind its comma. Releases up to 0.10.10
+///   ignore it, and write none.
 /// - Thread: any; writes run on the disk executor, one after the other.
 public final class BrokerStateFile: ControllerEpochStore {
     /// The file's content.
@@ -149,10 +152,25 @@ public final class BrokerStateFile: ControllerEpochStore {
         } catch {
             throw .disk(error)
         }
-        guard let state = try? InterBrokerJSON.decode(State.self, from: ByteBuffer(bytes: bytes)),
+        guard isWhole(bytes),
+            let state = try? InterBrokerJSON.decode(State.self, from: ByteBuffer(bytes: bytes)),
             state.formatVersion == 1
         else { throw .unreadable(path) }
         return state
+    }
+
+    private static let checksumStart = Array(#"{"checksum":"#.utf8)
+
+    /// A file's bytes, from those of a JSON object without its opening brace.
+    private static func sealed(_ fields: [UInt8]) -> [UInt8] {
+        checksumStart + Array("\(crc32c(fields)),".utf8) + fields
+    }
+
+    /// Whether a file has the right checksum, or none.
+    private static func isWhole(_ bytes: [UInt8]) -> Bool {
+        guard bytes.starts(with: checksumStart) else { return true }
+        guard let comma = bytes.firstIndex(of: UInt8(ascii: ",")) else { return false }
+        return bytes == sealed(Array(bytes[(comma + 1)...]))
     }
 
     /// The cluster that the directory belongs to.
@@ -248,7 +266,8 @@ public final class BrokerStateFile: ControllerEpochStore {
             return .failure(.unreadable(Self.name))
         }
         do throws(DiskError) {
-            try files.replace(Self.name, in: directory, with: Array(text.readableBytesView))
+            let bytes = Self.sealed(Array(text.readableBytesView.dropFirst()))
+            try files.replace(Self.name, in: directory, with: bytes)
             return .success(())
         } catch {
             return .failure(.disk(error))

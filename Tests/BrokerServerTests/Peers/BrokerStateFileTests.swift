@@ -1,0 +1,41 @@
+import Disk
+import Model
+import Testing
+
+@testable import BrokerServer
+
+@Suite struct BrokerStateFileTests {
+    private let files = MemoryFiles()
+    private let path = "/state/broker.json"
+
+    @Test func `no changed bit gives another state`() async throws {
+        try files.makeDirectory("/state")
+        let executor = ThreadExecutor(name: "state")
+        let file = try BrokerStateFile.open(
+            directory: "/state",
+            broker: 1,
+            files: files,
+            executor: executor
+        )
+        try await file.save(ClusterID(UniqueID(high: 9, low: 9)))
+        executor.stop()
+        let whole = try BrokerStateFile.read(directory: "/state", files: files)
+        #expect(whole?.clusterID != nil)
+        let bytes = try #require(files.contents(of: path))
+        for bit in 0..<bytes.count * 8 {
+            var changed = bytes
+            changed[bit / 8] ^= UInt8(1) << UInt8(bit % 8)
+            files.replaceContents(of: path, with: changed)
+            let found = try? BrokerStateFile.read(directory: "/state", files: files)
+            #expect(found == nil || found == whole, "bit \(bit)")
+        }
+    }
+
+    @Test func `a file without a checksum is read`() throws {
+        try files.makeDirectory("/state")
+        let text = #"{"broker_id":1,"controller_epoch":7,"format_version":1}"#
+        try files.replace("broker.json", in: "/state", with: Array(text.utf8))
+        let found = try BrokerStateFile.read(directory: "/state", files: files)
+        #expect(found?.controllerEpoch == 7)
+    }
+}
