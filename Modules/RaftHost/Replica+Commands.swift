@@ -82,13 +82,15 @@ extension Replica {
         return row
     }
 
+    /// Whether the next start cannot do without the newest state, because of damage before it.
+    private var needsNewestState: Bool {
+        lacksEntries || repairs.leftBehind != nil || isFirstStateDamaged
+    }
+
     /// Saves the state as it is now, after the last applied entry.
     func saveState(after row: EntryRow) {
         unsaved.begin()
-        if lacksEntries || repairs.leftBehind != nil || isFirstStateDamaged {
-            // The next start cannot do without this state.
-            storeCommit(through: row.index)
-        }
+        if needsNewestState { storeCommit(through: row.index) }
         save(stateMachine.captureState(), after: row)
     }
 
@@ -123,10 +125,11 @@ extension Replica {
                 replica.manager.savePostponedState()
             }
         }
+        let syncs = needsNewestState
         if mayBegin(after: row) {
-            directory.saveNeededState(id, after: row, state, completion: saved)
+            directory.saveNeededState(id, after: row, syncs: syncs, state, completion: saved)
         } else {
-            directory.saveState(id, after: row, state, completion: saved)
+            directory.saveState(id, after: row, syncs: syncs, state, completion: saved)
         }
     }
 

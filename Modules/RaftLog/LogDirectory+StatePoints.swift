@@ -18,15 +18,17 @@ extension LogDirectory {
 
     /// Saves the state that a group had after an entry.
     ///
-    /// Nothing depends on it: without room there is none, and the one before it counts.
+    /// As a rule nothing depends on it: without room there is none, and the one before it counts.
     ///
     /// - Parameters:
     ///   - row: the entry's, which is committed and stable here.
+    ///   - syncs: whether it is made durable, and that before older ones are removed.
     ///   - state: makes the state's bytes; called on the housekeeper's thread.
     ///   - completion: called on the housekeeper's thread with the number of bytes.
     public func saveState(
         _ group: RaftGroupID,
         after row: EntryRow,
+        syncs: Bool = false,
         _ state: @escaping @Sendable () -> [UInt8],
         completion: @escaping @Sendable (Result<Int, RaftLogError>) -> Void
     ) {
@@ -47,8 +49,9 @@ extension LogDirectory {
                 throw .disk(.outOfRoom(store.directory))
             }
             let bytes = files.encoded(state(), at: LogPoint(after: row), cluster)
+            try reading { () throws(DiskError) in try files.write(bytes, at: row.index) }
+            if syncs { try self.keep(bytes, at: row.index, files) }
             try reading { () throws(DiskError) in
-                try files.write(bytes, at: row.index)
                 // A base that is being made is worthless without the state at its end.
                 if endsSegment, !store.bases.isBeingChanged { try files.thinOut(in: reader.view) }
                 try files.recent.remove(before: row.index)

@@ -121,15 +121,16 @@ extension LogDirectory {
     /// Saves a state without which old segments cannot go; the write-ahead log gives room for it if
     /// the disk has none.
     ///
-    /// The parameters are those of ``saveState(_:after:_:completion:)``; `completion` may be called
-    /// on the writer's thread, too.
+    /// The parameters are those of ``saveState(_:after:syncs:_:completion:)``; `completion` may be
+    /// called on the writer's thread, too.
     public func saveNeededState(
         _ group: RaftGroupID,
         after row: EntryRow,
+        syncs: Bool = false,
         _ state: @escaping @Sendable () -> [UInt8],
         completion: @escaping @Sendable (Result<Int, RaftLogError>) -> Void
     ) {
-        saveState(group, after: row, state) { [self] result in
+        saveState(group, after: row, syncs: syncs, state) { [self] result in
             guard case .failure(.disk(let error)) = result, error.isOutOfRoom,
                 error.path.hasSuffix(StatePoint.fileSuffix)
             else {
@@ -139,7 +140,7 @@ extension LogDirectory {
             let bytes = state().count
             writer.step { [self] writer throws(DiskError) in
                 guard try writer.giveRoom(for: bytes) else { return completion(result) }
-                saveNeededState(group, after: row, state, completion: completion)
+                saveNeededState(group, after: row, syncs: syncs, state, completion: completion)
             }
         }
     }

@@ -299,6 +299,20 @@ import Testing
         }
     }
 
+    @Test func `a state that a start needs outlives a loss of power`() throws {
+        let harness = try Harness()
+        let log = try Self.fill(harness, segments: 1)
+        try harness.append(log, term: 1, [makeBatch()], commit: log.lastIndex + 1)
+        let row = try #require(log.row(at: log.lastIndex))
+        let bytes = { @Sendable in [9] as [UInt8] }
+        harness.directory.saveState(1001, after: row, syncs: true, bytes) { _ in }
+        harness.run()
+        harness.files.restart(after: .everythingUnsynced)
+        let again = try Harness(harness.files)
+        let found = try #require(again.groups[1001])
+        #expect(try again.directory.loadState(of: found)?.state == [9])
+    }
+
     @Test func `of the states between the ends of segments the newest one is kept`() throws {
         let harness = try Harness()
         let log = try Self.fill(harness, segments: 1)
