@@ -90,6 +90,10 @@ struct DataDirectory: Equatable, Sendable {
         ]
         let names = try reading { () throws(DiskError) in try files.list(root) }
         guard names.allSatisfy({ ours.contains($0) || $0 == "lost+found" }) else {
+            // A broker keeps further files beside its log.
+            if names.contains("partitions"), names.contains(Checkpoint.names[0]) {
+                throw .damaged(path: "\(root)/\(name)", reason: "the file is missing")
+            }
             throw .notADataDirectory(path: root)
         }
         for folder in ["partitions", "wal"] where names.contains(folder) {
