@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// - Shape: the file `broker.json` in the data directory; JSON with sorted keys, replaced as a
 ///   whole (new file, sync, rename, sync of the directory), so that it is never half written.
-///   A first field `checksum` has the CRC-32C of all bytes behind its comma. Releases up to 0.10.10
+///   A first field `checksum` has the CRC-32C of all bytes behind its comma. Releases up to 0.10.11
 ///   ignore it, and write none.
 /// - Thread: any; writes run on the disk executor, one after the other.
 public final class BrokerStateFile: ControllerEpochStore {

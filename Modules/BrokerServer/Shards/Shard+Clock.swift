@@ -18,13 +18,17 @@ final class ControllersClock: Sendable {
     private static let unknown = Int64.max
     /// The same for the time that most clocks have reached.
     private let reached = Atomic(unknown)
-    private let isAwaited = Atomic(false)
+    /// The uptime in milliseconds from which this machine's clock counts without that of the
+    /// controllers.
+    private let waitEnd = Atomic(Int64(0))
     private let differs = Atomic(false)
     /// Clocks that differ by less count as equal; milliseconds.
     private static let tolerance: Int64 = 60_000
+    /// How long nothing is too old because the controllers tell no time; milliseconds.
+    private static let waitMax: Int64 = 600_000
 
     /// Waits for the controllers' time: nothing is too old before.
-    func beginWaiting() { isAwaited.store(true, ordering: .relaxed) }
+    func await(uptime: Int64) { waitEnd.store(uptime + Self.waitMax, ordering: .relaxed) }
 
     /// Notes the controllers' time.
     ///
@@ -66,7 +70,7 @@ final class ControllersClock: Sendable {
         guard difference == Self.unknown else {
             return min(unix, uptime + difference + Self.tolerance)
         }
-        return isAwaited.load(ordering: .relaxed) ? nil : unix
+        return uptime < waitEnd.load(ordering: .relaxed) ? nil : unix
     }
 
     /// A time as it may be stored: that of the cluster, if it is far behind that.
@@ -96,7 +100,7 @@ extension Shard {
     /// Begins to wait for the controllers' time, and for the changes that this broker has missed.
     func awaitControllers() {
         shared.limits.mayHaveOldSettings = true
-        shared.limits.controllersClock.beginWaiting()
+        shared.limits.controllersClock.await(uptime: uptime)
     }
 
     /// Compares this machine's clock with the controllers'; called with each heartbeat.
