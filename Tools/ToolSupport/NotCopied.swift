@@ -55,16 +55,21 @@ extension ClusterClient {
         await withTaskGroup(of: Counted.self) { group in
             for name in partitions {
                 group.addTask {
-                    do throws(KafkaClientError) {
-                        return (
-                            name, .success(try await self.delayedMessages(of: name, countMax: 1))
-                        )
-                    } catch {
-                        return (name, .failure(error))
-                    }
+                    let answer = await self.askForHeld(in: name)
+                    return (name, answer)
                 }
             }
             return await group.reduce(into: []) { $0.append($1) }
+        }
+    }
+
+    private func askForHeld(
+        in name: PartitionName
+    ) async -> Result<DelayedMessages, KafkaClientError> {
+        do throws(KafkaClientError) {
+            return .success(try await delayedMessages(of: name, countMax: 1))
+        } catch {
+            return .failure(error)
         }
     }
 
