@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import Model
 public import Settings
@@ -67,6 +68,8 @@ public enum DaemonMain {
         case .checkConfig: return checkConfig(RoleSettings.self, arguments.config)
         case .run: break
         }
+        // Until the runner takes the signal, a wish to reload would end the process.
+        signal(SIGHUP, SIG_IGN)
         let settings: RoleSettings
         do {
             settings = try .load(arguments)
