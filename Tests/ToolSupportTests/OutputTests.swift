@@ -1,6 +1,7 @@
 import Glibc
 import Testing
-import ToolSupport
+
+@testable import ToolSupport
 
 @Suite struct OutputTests {
     @Test func `a reader that has gone is no failure`() throws {
@@ -12,6 +13,17 @@ import ToolSupport
         #expect(try Terminal.deliver([1], to: ends[0]))
         try #require(shutdown(ends[1], Int32(SHUT_RD)) == 0)
         #expect(try !Terminal.deliver([2], to: ends[0]))
+    }
+
+    @Test func `only a non-blocking output that is still read may lose lines`() throws {
+        var ends: [Int32] = [0, 0]
+        try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
+        defer { for end in ends { close(end) } }
+        #expect(!Terminal.mayDropOutput(ends[0]))
+        try #require(fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0)
+        #expect(Terminal.mayDropOutput(ends[0]))
+        try #require(shutdown(ends[1], Int32(SHUT_RDWR)) == 0)
+        #expect(!Terminal.mayDropOutput(ends[0]))
     }
 
     @Test func `a full disk is a failure`() throws {

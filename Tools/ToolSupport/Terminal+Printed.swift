@@ -14,13 +14,26 @@ extension Terminal {
 
     /// Writes what `print` still holds back, and fails if any of it could not be stored.
     ///
-    /// A reader that has gone is no failure, so only files and devices count.
+    /// A reader that has gone is no failure.
     static func finishPrinting() throws(ToolFailure) {
         let reason = fflush(stdout) == 0 ? "is the disk full?" : String(cString: strerror(errno))
+        if ferror(stdout) != 0, mayDropOutput(STDOUT_FILENO) {
+            throw ToolFailure(
+                .refused,
+                "cannot write: the output is non-blocking, and was full",
+                advice: "A part of it is missing. Write to a file instead."
+            )
+        }
         var file = stat()
         guard ferror(stdout) != 0, fstat(STDOUT_FILENO, &file) == 0,
             [S_IFREG, S_IFCHR].contains(file.st_mode & S_IFMT)
         else { return }
         throw ToolFailure(.refused, "cannot write: \(reason)")
+    }
+
+    /// Whether `print` loses what does not fit, although somebody still reads.
+    static func mayDropOutput(_ descriptor: Int32) -> Bool {
+        var output = pollfd(fd: descriptor, events: 0, revents: 0)
+        return poll(&output, 1, 0) == 0 && fcntl(descriptor, F_GETFL) & O_NONBLOCK != 0
     }
 }

@@ -73,7 +73,7 @@ struct Status: ToolCommand {
         if output.isJSON(cluster) {
             try Terminal.put(json: rows)
         } else {
-            show(rows)
+            try show(rows)
         }
         if rows.contains(where: {
             needsCare($0) || $0.problem != nil && expected.contains($0.place)
@@ -101,7 +101,7 @@ struct Status: ToolCommand {
         return Set(lists.compactMap { try? SmallFiles.read($0) }.flatMap(RevokedList.serials))
     }
 
-    private func show(_ rows: [CertificateRow]) {
+    private func show(_ rows: [CertificateRow]) throws {
         guard !rows.isEmpty else { return Terminal.put("no certificate was found\n") }
         var table = TextTable(["where", "of", "ends", "days"], rightAligned: [3])
         for row in rows {
@@ -109,7 +109,7 @@ struct Status: ToolCommand {
             let days = row.isRevoked == true ? "revoked" : left
             table.add([row.place, row.name ?? "-", row.ends ?? row.problem ?? "-", days])
         }
-        Terminal.put(table.text)
+        _ = try Terminal.deliver(Array(table.text.utf8), to: 1)
     }
 
     // MARK: What is asked

@@ -69,7 +69,8 @@ struct Top: ToolCommand {
             if isLive { return await live(viewer, state) }
             if output.isJSON(cluster) { return try Terminal.put(json: data) }
             let lines = TopScreen(state, look: .ofOutput).lines
-            Terminal.put(lines.joined(separator: "\n") + "\n")
+            let text = lines.joined(separator: "\n") + "\n"
+            _ = try Terminal.deliver(Array(text.utf8), to: 1)
         }
     }
 
