@@ -17,7 +17,7 @@ final class BrokerConnection: ChannelInboundHandler {
         let correlationID: Int32
         let api: ApiKey
         let version: Int16
-        let deadline: NIODeadline
+        var deadline: NIODeadline
         let completion: Completion
     }
 
@@ -188,8 +188,17 @@ final class BrokerConnection: ChannelInboundHandler {
     private func watch() {
         guard !isWatching, let context else { return }
         isWatching = true
+        let start = NIODeadline.now()
         context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(500)) { [self] in
             isWatching = false
+            // After Ctrl-Z, or a handler that has blocked the loop, requests may be unsent and
+            // answers unread. That time is not the broker's.
+            let passed = NIODeadline.now() - start
+            if passed > .milliseconds(1_500) {
+                for index in awaited.indices {
+                    awaited[index].deadline = awaited[index].deadline + passed
+                }
+            }
             guard let first = awaited.first else { return }
             guard first.deadline > .now() else {
                 return fail(.timedOut("\(address) has not answered \(first.api)"))

@@ -34,12 +34,17 @@ extension ClusterClient {
         let patience = Duration.nanoseconds(self.options.deadline.nanoseconds)
         var (seen, since) = (0, ContinuousClock.now)
         while !reading.isDone {
+            let start = ContinuousClock.now
             do {
                 try await Task.sleep(for: .milliseconds(10))
             } catch {
                 await consumer.stop()
                 throw error
             }
+            // Time in which the handler has blocked, or the process was stopped, does not count.
+            await onLoop { _, done in done(()) }
+            let passed = start.duration(to: .now)
+            if passed > .seconds(1) { since += passed }
             let count = reading.batchCount
             if count != seen { (seen, since) = (count, .now) }
             if since.duration(to: .now) > patience { reading.giveUp() }

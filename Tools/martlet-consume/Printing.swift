@@ -185,7 +185,8 @@ final class Printing: Sendable {
     func giveUpWhenNothingComes(for patience: Duration) async throws {
         while let name = state.withLock({ $0.ends?.keys.first }) {
             let count = state.withLock { $0.batchCount }
-            try await Task.sleep(for: patience)
+            // In steps: the clock goes on after Ctrl-Z, and that uses up only one of them.
+            for _ in 0..<20 { try await Task.sleep(for: patience / 20) }
             guard state.withLock({ $0.batchCount == count && $0.ends?[name] != nil }) else {
                 continue
             }
