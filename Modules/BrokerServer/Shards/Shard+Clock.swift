@@ -18,17 +18,17 @@ final class ControllersClock: Sendable {
     private static let unknown = Int64.max
     /// The same for the time that most clocks have reached.
     private let reached = Atomic(unknown)
-    /// The uptime in milliseconds from which this machine's clock counts without that of the
-    /// controllers.
-    private let waitEnd = Atomic(Int64(0))
+    private let isAwaited = Atomic(false)
+    /// The uptime in milliseconds from which their time counts without that of most brokers.
+    private let waitEnd = Atomic(unknown)
     private let differs = Atomic(false)
     /// Clocks that differ by less count as equal; milliseconds.
     private static let tolerance: Int64 = 60_000
-    /// How long nothing is too old because the controllers tell no time; milliseconds.
+    /// How long nothing is too old because the controllers hear too few brokers; milliseconds.
     private static let waitMax: Int64 = 600_000
 
     /// Waits for the controllers' time: nothing is too old before.
-    func await(uptime: Int64) { waitEnd.store(uptime + Self.waitMax, ordering: .relaxed) }
+    func beginWaiting() { isAwaited.store(true, ordering: .relaxed) }
 
     /// Notes the controllers' time.
     ///
@@ -55,7 +55,14 @@ final class ControllersClock: Sendable {
         }
         let agreed = min(time, brokers ?? time)
         // Until a new leader has heard enough brokers, what was told before still counts.
-        if agreed >= 0 { difference.store(agreed - uptime, ordering: .relaxed) }
+        if agreed >= 0 {
+            difference.store(agreed - uptime, ordering: .relaxed)
+        } else if difference.load(ordering: .relaxed) == Self.unknown {
+            // Controllers with full disks cannot note that absent brokers are offline.
+            let end = min(waitEnd.load(ordering: .relaxed), uptime + Self.waitMax)
+            waitEnd.store(end, ordering: .relaxed)
+            if uptime >= end { difference.store(time - uptime, ordering: .relaxed) }
+        }
         let seconds = (unix - time) / 1_000
         let differs = abs(unix - time) > Self.tolerance
         guard self.differs.exchange(differs, ordering: .relaxed) != differs else { return nil }
@@ -70,7 +77,7 @@ final class ControllersClock: Sendable {
         guard difference == Self.unknown else {
             return min(unix, uptime + difference + Self.tolerance)
         }
-        return uptime < waitEnd.load(ordering: .relaxed) ? nil : unix
+        return isAwaited.load(ordering: .relaxed) ? nil : unix
     }
 
     /// A time as it may be stored: that of the cluster, if it is far behind that.
@@ -100,7 +107,7 @@ extension Shard {
     /// Begins to wait for the controllers' time, and for the changes that this broker has missed.
     func awaitControllers() {
         shared.limits.mayHaveOldSettings = true
-        shared.limits.controllersClock.await(uptime: uptime)
+        shared.limits.controllersClock.beginWaiting()
     }
 
     /// Compares this machine's clock with the controllers'; called with each heartbeat.

@@ -15,7 +15,7 @@ import Testing
 
     @Test func `a clock that is ahead makes no record too old`() {
         let clock = ControllersClock()
-        clock.await(uptime: 1_000)
+        clock.beginWaiting()
         #expect(clock.earlier(unix: now + tenDays, uptime: 1_500) == nil)
         #expect(clock.note(now, unix: now + tenDays, uptime: 2_000) == 864_000)
         #expect(clock.note(now, unix: now + tenDays, uptime: 2_000) == nil, "that was told")
@@ -27,21 +27,30 @@ import Testing
         #expect(clock.earlier(unix: now - tenDays, uptime: 2_500) == now - tenDays)
     }
 
-    @Test func `without controllers this machine's clock counts after a while`() {
+    @Test func `without controllers this machine's clock never counts alone`() {
         let clock = ControllersClock()
         #expect(clock.earlier(unix: now, uptime: 5) == now, "nobody is waited for")
-        clock.await(uptime: 5)
-        #expect(clock.earlier(unix: now, uptime: 600_004) == nil)
-        #expect(clock.earlier(unix: now, uptime: 600_005) == now)
+        clock.beginWaiting()
         for time in [Int64.min, -1, .max] {
             #expect(clock.note(time, unix: now, uptime: 5) == nil)
         }
-        #expect(clock.earlier(unix: now, uptime: 600_005) == now)
+        #expect(clock.earlier(unix: now, uptime: tenDays) == nil)
+    }
+
+    @Test func `the wait for the clocks of brokers begins with a leader's first answer`() {
+        let (clock, wrong) = (ControllersClock(), now + tenDays)
+        clock.beginWaiting()
+        for uptime: Int64 in [1_000_000, 1_599_999] {
+            _ = clock.note(now, brokers: -1, unix: wrong, uptime: uptime)
+            #expect(clock.earlier(unix: wrong, uptime: uptime) == nil)
+        }
+        _ = clock.note(now, brokers: -1, unix: wrong, uptime: 1_600_000)
+        #expect(clock.earlier(unix: wrong, uptime: 1_600_000) == now + 60_000)
     }
 
     @Test func `a controller leader with the same wrong clock makes no record too old`() {
         let (clock, wrong) = (ControllersClock(), now + tenDays)
-        clock.await(uptime: 0)
+        clock.beginWaiting()
         _ = clock.note(wrong, brokers: -1, unix: wrong, uptime: 0)
         #expect(clock.earlier(unix: wrong, uptime: 0) == nil)
         for brokers in [now, -1, .min] {
