@@ -188,15 +188,15 @@ final class BrokerConnection: ChannelInboundHandler {
     private func watch() {
         guard !isWatching, let context else { return }
         isWatching = true
-        let start = NIODeadline.now()
-        context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(500)) { [self] in
+        let due = NIODeadline.now() + .milliseconds(500)
+        context.eventLoop.assumeIsolated().scheduleTask(in: due - .now()) { [self] in
             isWatching = false
             // After Ctrl-Z, or a handler that has blocked the loop, requests may be unsent and
             // answers unread. That time is not the broker's.
-            let passed = NIODeadline.now() - start
-            if passed > .milliseconds(1_500) {
+            let delay = NIODeadline.now() - due
+            if delay > .seconds(1) {
                 for index in awaited.indices {
-                    awaited[index].deadline = awaited[index].deadline + passed
+                    awaited[index].deadline = awaited[index].deadline + delay
                 }
             }
             guard let first = awaited.first else { return }
