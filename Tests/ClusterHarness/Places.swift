@@ -17,7 +17,8 @@ package enum Places {
 
     /// An executable that was built together with these tests.
     ///
-    /// It lies beside the test bundle, which is this process's own executable.
+    /// It lies beside the test bundle, which is this process's own executable, or in the folder
+    /// that `MARTLET_PRODUCTS` names.
     package static func product(_ name: String) throws -> String {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
@@ -29,6 +30,7 @@ package enum Places {
             directory = directory[..<bundle.lowerBound]
             directory = directory[..<(directory.lastIndex(of: "/") ?? directory.startIndex)]
         }
+        if let other = getenv("MARTLET_PRODUCTS") { directory = String(cString: other)[...] }
         let path = "\(directory)/\(name)"
         guard access(path, X_OK) == 0 else {
             throw HarnessError("\(path) does not exist: build all products first")
