@@ -168,9 +168,18 @@ struct MetadataJournalContent {
             let frame = try? MetadataFrame.read(from: file, at: end + UInt64(place), size: size)
             if frame != nil { return false }
         }
+        // A last frame of which only the length is wrong was written whole.
+        var mended: [UInt8] = []
+        mended.append(UInt32(clamping: rest.count - head))
+        mended += rest[8...]
+        let checksum = mended.withUnsafeBytes { crc32c($0) }
+        if checksum == rest.word(at: 0, as: UInt32.self) { return false }
         // A crash leaves too few bytes, or zeros, which no text has.
         let count = Int(rest.word(at: 4, as: UInt32.self))
-        return count == 0 || count > rest.count - head || rest[head..<head + count].contains(0)
+        if count == 0 || count > rest.count - head { return true }
+        // A single zero within the text is a space or an "@" that has lost its bit.
+        let text = rest[head..<head + count]
+        return text.last == 0 || text.firstIndex(of: 0) != text.lastIndex(of: 0)
     }
 }
 

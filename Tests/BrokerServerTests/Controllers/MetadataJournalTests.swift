@@ -139,7 +139,7 @@ import Testing
         try await broker.stop()
     }
 
-    @Test(arguments: ["length", "text", "last text", "torn"])
+    @Test(arguments: ["length", "text", "last length", "last text", "last zero", "torn"])
     func `damage brings no removed right back`(fault: String) async throws {
         let first = try await TestBroker.start()
         try await first.createTopic("t")
@@ -154,12 +154,13 @@ import Testing
                 _ = (broker.controllers as? TestController)?.commit(.changeAccessRules(change))
             }
         }
-        if fault != "last text" { try await first.createTopic("u") }
+        if !fault.hasPrefix("last") { try await first.createTopic("u") }
         try await first.stop()
         var bytes = try #require(first.files.contents(of: Self.path))
         switch fault {
         case "torn": bytes = Array(bytes[..<(place + 40)])
-        case "length": bytes[place + 7] ^= 1
+        case "length", "last length": bytes[place + 7] ^= 1
+        case "last zero": bytes[place + 40] = 0
         default: bytes[place + 40] ^= 1
         }
         first.files.replaceContents(of: Self.path, with: bytes)
