@@ -24,6 +24,10 @@ enum SaslHandlers {
                 // Version 0 goes on with bare SASL messages; no client of today needs it.
                 response.errorCode = KafkaError.unsupportedVersion.rawValue
             } else if let chosen, connection.listener.mechanisms.contains(chosen) {
+                // Without metadata each password would be called wrong, and clients give up then.
+                if chosen != .oauthBearer, broker.metadata.version == 0 {
+                    return request.close(.noCluster)
+                }
                 login.step = .begun(chosen)
             } else {
                 response.errorCode = KafkaError.unsupportedSaslMechanism.rawValue

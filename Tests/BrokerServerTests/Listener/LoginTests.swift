@@ -1,3 +1,4 @@
+import Disk
 import Dispatch
 import InterBrokerProtocol
 import KafkaProtocol
@@ -134,6 +135,27 @@ struct LoginTests {
         }
         #expect(try await alice.isServed())
         try await scene.stop()
+    }
+
+    @Test func `a broker without metadata calls no password wrong`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        try await first.stop()
+        first.files.replaceContents(of: "\(TestBroker.path)/\(MetadataJournal.name)", with: [0])
+        let broker = try await TestBroker.start(after: first, answers: false)
+        let listener = try await broker.reference.run { broker in
+            let address = Address(host: "127.0.0.1", port: 0)
+            let listener = ClientListener(name: "client", mechanisms: [.plain])
+            return KafkaListener.bind(address, broker: broker, as: listener)
+        }.get()
+        let client = try await TestClient.connect(port: listener.localAddress?.port ?? 0)
+        var request = SaslHandshakeRequest()
+        request.mechanism = "PLAIN"
+        try await client.push(TestClient.frame(.saslHandshake, 1, request))
+        try await client.waitForClose()
+        #expect(broker.log.texts.contains { $0.contains("has to ask another") })
+        try await listener.close()
+        try await broker.stop()
     }
 
     @Test func `nothing else is answered before the login, and little is read`() async throws {
