@@ -35,6 +35,11 @@ def fetch(partitions):
     return kafka(1, 4, struct.pack(">iiiib", -1, 0, 1, 1 << 20, 0) + topic_with(parts))
 
 
+def list_offsets(partitions):
+    parts = [struct.pack(">iq", number, -1) for number in range(partitions)]
+    return kafka(2, 1, struct.pack(">i", -1) + topic_with(parts))
+
+
 def ask_all(connections, request, count):
     """Sends a request so many times on each connection, and reads all answers."""
     with selectors.DefaultSelector() as watch:
@@ -74,9 +79,9 @@ def longest_wait(connections, request, count):
         return longest
 
 
-def crowd(binaries, home, promise, connections, partitions):
+def crowd(binaries, home, promise, connections, partitions, shards):
     """So many CONNECTIONS send requests at once: small ones, and some for so many PARTITIONS."""
-    with Cluster(binaries, home) as cluster:
+    with Cluster(binaries, home, shards=shards) as cluster:
         cluster.start()
         cluster.create("wide", partitions)
         for what, request, count in (
@@ -84,6 +89,7 @@ def crowd(binaries, home, promise, connections, partitions):
             ("three wide produces", produce(partitions), 3),
             ("three wide fetches", fetch(partitions), 3),
             ("ten fetches of 200 partitions", fetch(200), 10),
+            ("nine wide requests for offsets", list_offsets(partitions), 9),
         ):
             before, start = cluster.lines().count("was silent"), time.monotonic()
             wait = longest_wait(connections, request, count)

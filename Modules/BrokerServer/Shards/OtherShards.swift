@@ -82,14 +82,24 @@ extension Broker {
     /// The way to the other shards.
     var others: OtherShards { shard.others }
 
-    /// Does what another shard has sent.
+    /// Does what another shard has sent, in the order of arrival.
+    ///
+    /// Other shards can send faster than this one works, so some of it may wait for later turns.
     func take(_ messages: [ShardMessage]) {
-        for message in messages {
-            switch message {
-            case .work(let work): work(self)
-            case .produce(let produce): ProduceHandler.take(produce, self)
-            case .produced(let outcome): shard.produces.end(outcome)
+        // Most messages take too little time to read the clock for each.
+        let stepCount = 32
+        for start in stride(from: 0, to: messages.count, by: stepCount) {
+            shard.messageBudget.runTimed { [self] in
+                for message in messages[start...].prefix(stepCount) { handle(message) }
             }
+        }
+    }
+
+    private func handle(_ message: ShardMessage) {
+        switch message {
+        case .work(let work): work(self)
+        case .produce(let produce): ProduceHandler.take(produce, self)
+        case .produced(let outcome): shard.produces.end(outcome)
         }
     }
 

@@ -41,6 +41,8 @@ final class Shard {
     private(set) lazy var wakeTurns = WideTurns(nextTurn)
     /// For fetches that go on after a read from the disk.
     private(set) lazy var coldReadBudget = TurnBudget(nextTurn, stepsMax: 1_000)
+    /// For what other shards send; it gets as much time as this shard's own connections.
+    private(set) lazy var messageBudget = TurnBudget(nextTurn, timeMax: DispatchTurns.roundTimeMax)
     /// The produce requests that are under way.
     private(set) lazy var produces = ProduceTable(self)
     /// Looks into the records that clients produce.

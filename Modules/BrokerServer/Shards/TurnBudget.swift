@@ -1,9 +1,10 @@
 import DequeModule
+import NIOCore
 
 /// Limits how many steps of some work begin before the event loop looks at its sockets again.
 ///
-/// It counts steps and not time, since most of their cost comes later: when their entries are
-/// written and applied.
+/// It counts steps where most of their cost comes later: when their entries are written and
+/// applied. Other work is timed, and each microsecond counts as a step.
 ///
 /// - Thread: one event loop.
 /// - Invariant: while there is no room, the next turn has been asked for.
@@ -17,6 +18,11 @@ final class TurnBudget {
     init(_ nextTurn: NextTurn, stepsMax: Int) {
         self.nextTurn = nextTurn
         self.stepsMax = stepsMax
+    }
+
+    /// A budget for ``runTimed(_:)``.
+    convenience init(_ nextTurn: NextTurn, timeMax: TimeAmount) {
+        self.init(nextTurn, stepsMax: Int(timeMax.nanoseconds / 1_000))
     }
 
     /// Whether another step may begin in this turn.
@@ -36,6 +42,15 @@ final class TurnBudget {
         guard hasRoom else { return waiting.append(step) }
         step()
         spend(1)
+    }
+
+    /// Does some work as ``run(_:)`` does, and counts the time that it takes.
+    func runTimed(_ work: @escaping () -> Void) {
+        run { [self] in
+            let start = nextTurn.eventLoop.now
+            work()
+            spend(Int((nextTurn.eventLoop.now - start).nanoseconds / 1_000))
+        }
     }
 
     private func beginTurn() {
