@@ -161,7 +161,8 @@ final class ConsoleHandler: ChannelInboundHandler {
         }
         switch error as? HTTPParserError {
         case .headerOverflow:
-            refuse(context, ConsoleResponse(status: 431, text: "headers too large\n"))
+            let text = "headers too large, or more than \(limits.linesMax) lines\n"
+            refuse(context, ConsoleResponse(status: 431, text: text))
         case nil: context.close(promise: nil)
         default: refuse(context, ConsoleResponse(status: 400, text: "not HTTP\n"))
         }

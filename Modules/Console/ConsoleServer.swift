@@ -23,6 +23,8 @@ public final class ConsoleServer: Sendable {
         public var unsentBytesMax = 48 << 20
         /// The largest sum of header names and values, in bytes.
         public var headerBytesMax = 16 * 1024
+        /// The lines of a request with its body, or of all requests that come together.
+        public var linesMax = 512
         /// Connections open at once; a further one takes the place of the one that was answered
         /// longest ago.
         public var connectionsMax = 64
@@ -129,6 +131,9 @@ public final class ConsoleServer: Sendable {
                         clients: clients,
                         minimum: .tls12,
                         queue: handshakes.queue(on: channel.eventLoop)
+                    )
+                    try channel.pipeline.syncOperations.addHandler(
+                        LineLimit(linesMax: limits.linesMax)
                     )
                 } catch {
                     return channel.eventLoop.makeFailedFuture(error)

@@ -236,6 +236,22 @@ private final class Client {
         }
     }
 
+    @Test func `lines are bounded for each request, not for its connection`() async throws {
+        try await serve(routes: Echo()) { port in
+            func post(chunks: Int) -> String {
+                "POST /a HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n"
+                    + String(repeating: "1\r\nx\r\n", count: chunks) + "0\r\n\r\n"
+            }
+            let client = try Client(port)
+            for _ in 0..<3 {
+                client.send(post(chunks: 253))
+                #expect(client.some().hasSuffix("/a 253;"))
+            }
+            client.send(post(chunks: 254))
+            #expect(client.rest().hasPrefix("HTTP/1.1 431 "))
+        }
+    }
+
     @Test func `headers beyond the bound are 431`() async throws {
         try await serve { port in
             let long = "GET / HTTP/1.1\r\nx: " + String(repeating: "y", count: 20_000) + "\r\n\r\n"
