@@ -81,6 +81,14 @@ extension KafkaRequest {
     /// Who sends the request and from where, as the controllers keep it.
     var requester: Requester { Requester(principal, address: connection.peer) }
 
+    /// Whether the request would be denied because this broker has no metadata, and so no rules.
+    ///
+    /// Clients give up after a denial, but they try again when their connection is closed.
+    var needsMissingRules: Bool {
+        guard connection.broker.metadata.version == 0, access.isLimited else { return false }
+        return ![.apiVersions, .saslHandshake, .saslAuthenticate, .metadata].contains(api)
+    }
+
     /// Whether the client may do something; who may not is counted, and the audit hears of it.
     func allows(
         _ operation: AccessOperation,

@@ -284,6 +284,7 @@ extension KafkaConnection {
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
             changes.begin(api, slot: request.slot, frame)
+            guard !request.needsMissingRules else { return request.close(.noCluster) }
             reader.itemsLeft = entry.itemsMax
             // A member may have a long pattern and many partitions; the pattern is used only once.
             if api != .consumerGroupHeartbeat {

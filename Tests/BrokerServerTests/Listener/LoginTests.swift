@@ -158,6 +158,23 @@ struct LoginTests {
         try await broker.stop()
     }
 
+    @Test func `a broker without metadata denies no right`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        try await first.stop()
+        first.files.replaceContents(of: "\(TestBroker.path)/\(MetadataJournal.name)", with: [0])
+        let broker = try await TestBroker.start(
+            after: first,
+            answers: false,
+            change: { $0.superUsers = [] }
+        )
+        let client = try await broker.client()
+        try await client.push(TestClient.frame(.fetch, 11, ServingTests.fetchRequest("t", 0)))
+        try await client.waitForClose()
+        #expect(broker.log.texts.contains { $0.contains("has to ask another") })
+        try await broker.stop()
+    }
+
     @Test func `nothing else is answered before the login, and little is read`() async throws {
         let scene = try await LoginScene.start([.scramSHA256])
         let client = try await scene.client()
