@@ -9,6 +9,9 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
+    // LLVM looks for dead stores within a block only: across blocks it drops parts of the results
+    // of async functions (CompilerTests). Tools/release-build says the same for other packages.
+    .unsafeFlags(["-Xllvm", "-dse-memoryssa-otherbb-cost=1000"]),
 ]
 
 /// For code whose speed no test depends on: `Tools/check` optimises all other code, and that takes
@@ -378,6 +381,7 @@ let testTargets: [Target] = [
     tests("Simulation"),
     // Not of one module: the laws of the house.
     suite("Tidy"),
+    .testTarget(name: "CompilerTests", swiftSettings: settings),
 ]
 
 /// The tests of all other modules: they need nothing beside their module, and so no line.
