@@ -30,15 +30,8 @@ import Testing
         _ client: TestClient,
         group: String = "g"
     ) async throws -> Bool {
-        var partition = OffsetCommitRequest.OffsetCommitRequestTopic.OffsetCommitRequestPartition()
-        partition.partitionIndex = 1
-        partition.committedOffset = offset
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        topic.name = "t"
-        topic.partitions = [partition]
-        var request = OffsetCommitRequest()
-        request.groupId = group
-        request.topics = [topic]
+        var request = OffsetCommitRequest.sample(offset, group: group)
+        request.topics[0].partitions[0].partitionIndex = 1
         let answer = try await client.call(.offsetCommit, 7, request, OffsetCommitResponse.self)
         return answer.topics.first?.partitions.first?.errorCode == 0
     }

@@ -64,14 +64,8 @@ import Testing
     private func withLink(to leader: Leader, _ body: () async throws -> Void = {}) async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("orders", partitions: 1)
-        let (files, executor) = (MemoryFiles(), ThreadExecutor(name: "state"))
-        try files.makeDirectory("/state")
-        let state = try BrokerStateFile.open(
-            directory: "/state",
-            broker: 1,
-            files: files,
-            executor: executor
-        )
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
         var configuration = ControllerLink.Configuration.ofFirstBroker(
             ["old:9190", "new:9190"].map { InterBrokerTarget(id: 1, address: $0) }
         )

@@ -52,15 +52,8 @@ import Testing
         let broker = try await TestBroker.start()
         try await broker.createTopic("orders")
         let troubles = try await broker.reference.run { $0.shard.shared.limits.troubles }
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
         let executor = ThreadExecutor(name: "state")
-        let state = try BrokerStateFile.open(
-            directory: "/state",
-            broker: 1,
-            files: files,
-            executor: executor
-        )
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
         var configuration = ControllerLink.Configuration.ofFirstBroker()
         configuration.heartbeatInterval = .milliseconds(5)
         let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
@@ -80,15 +73,8 @@ import Testing
         try await broker.createTopic("orders", partitions: 2)
         // Only the report after the registration is to come.
         try await broker.reference.all { _ = $0.reports.take() }
-        let files = MemoryFiles()
-        try files.makeDirectory("/state")
         let executor = ThreadExecutor(name: "state")
-        let state = try BrokerStateFile.open(
-            directory: "/state",
-            broker: 1,
-            files: files,
-            executor: executor
-        )
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
         var random = SystemRandomNumberGenerator()
         let gate = OrderGate(key: OrderKey(using: &random), newest: 1, store: state)
         var configuration = ControllerLink.Configuration.ofFirstBroker()

@@ -71,14 +71,8 @@ import Testing
         before: @escaping @Sendable (any ControllerAccess) -> Void = { _ in }
     ) async throws -> String? {
         let broker = try await TestBroker.start()
-        let (files, executor) = (MemoryFiles(), ThreadExecutor(name: "state"))
-        try files.makeDirectory("/state")
-        let state = try BrokerStateFile.open(
-            directory: "/state",
-            broker: 1,
-            files: files,
-            executor: executor
-        )
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
         try await state.save(TestController.cluster)
         var configuration = ControllerLink.Configuration.ofFirstBroker()
         configuration.retryInterval = .milliseconds(1)

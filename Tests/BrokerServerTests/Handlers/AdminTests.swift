@@ -267,32 +267,14 @@ import Testing
         var find = FindCoordinatorRequest()
         find.key = "g"
         _ = try await client.call(.findCoordinator, 2, find, FindCoordinatorResponse.self)
-        var partition = OffsetCommitRequest.OffsetCommitRequestTopic.OffsetCommitRequestPartition()
-        partition.committedOffset = 42
-        partition.committedMetadata = "note"
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        topic.name = "t"
-        topic.partitions = [partition]
-        var commit = OffsetCommitRequest()
-        commit.groupId = "g"
-        commit.topics = [topic]
-        let committed = try await client.call(
-            .offsetCommit,
-            8,
-            commit,
-            OffsetCommitResponse.self
-        )
+        let commit = OffsetCommitRequest.sample(42, note: "note")
+        let committed = try await client.call(.offsetCommit, 8, commit, OffsetCommitResponse.self)
         #expect(committed.topics.first?.partitions.first?.errorCode == 0)
         try await first.stop()
 
         let second = try await TestBroker.start(after: first)
         let other = try await second.client()
-        var fetch = OffsetFetchRequest()
-        fetch.groupId = "g"
-        var wanted = OffsetFetchRequest.OffsetFetchRequestTopic()
-        wanted.name = "t"
-        wanted.partitionIndexes = [0]
-        fetch.topics = [wanted]
+        let fetch = OffsetFetchRequest.sample()
         var found = try await other.call(.offsetFetch, 7, fetch, OffsetFetchResponse.self)
         while found.errorCode == 14 || found.errorCode == 15 || found.errorCode == 16 {
             found = try await other.call(.offsetFetch, 7, fetch, OffsetFetchResponse.self)

@@ -10,12 +10,8 @@ import Testing
 @Suite(.timeLimit(.minutes(1))) struct CommittedEpochTests {
     /// Commits an offset of `t-0` with an epoch; returns the epoch that comes back with it.
     private func told(_ epoch: Int32, _ client: TestClient) async throws -> Int32 {
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        (topic.name, topic.partitions) = ("t", [.init()])
-        topic.partitions[0].committedOffset = 7
-        topic.partitions[0].committedLeaderEpoch = epoch
-        var commit = OffsetCommitRequest()
-        (commit.groupId, commit.topics) = ("g", [topic])
+        var commit = OffsetCommitRequest.sample(7)
+        commit.topics[0].partitions[0].committedLeaderEpoch = epoch
         _ = try await client.call(.offsetCommit, 8, commit, OffsetCommitResponse.self)
         var fetch = OffsetFetchRequest()
         (fetch.groupId, fetch.topics) = ("g", nil)

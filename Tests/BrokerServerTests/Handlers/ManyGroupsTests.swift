@@ -24,15 +24,7 @@ import Testing
     }
 
     private func commit(_ offset: Int64, in group: String, _ client: TestClient) async throws {
-        typealias Topic = OffsetCommitRequest.OffsetCommitRequestTopic
-        var partition = Topic.OffsetCommitRequestPartition()
-        partition.committedOffset = offset
-        var topic = Topic()
-        topic.name = "t"
-        topic.partitions = [partition]
-        var request = OffsetCommitRequest()
-        request.groupId = group
-        request.topics = [topic]
+        let request = OffsetCommitRequest.sample(offset, group: group)
         let answer = try await client.call(.offsetCommit, 9, request, OffsetCommitResponse.self)
         #expect(answer.topics.first?.partitions.first?.errorCode == 0)
     }

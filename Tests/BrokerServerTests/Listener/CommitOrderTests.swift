@@ -32,12 +32,7 @@ import Testing
     }
 
     private func commit(_ offset: Int64) -> ByteBuffer {
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        (topic.name, topic.partitions) = ("t", [.init()])
-        topic.partitions[0].committedOffset = offset
-        var commit = OffsetCommitRequest()
-        (commit.groupId, commit.topics) = ("g", [topic])
-        return TestClient.frame(.offsetCommit, 8, commit)
+        TestClient.frame(.offsetCommit, 8, OffsetCommitRequest.sample(offset))
     }
 
     /// Sends requests, and asks for the group's offset before they are answered.

@@ -430,27 +430,14 @@ import Testing
 
     /// Commits for the group "g" in partition 0 of "t".
     static func commit(_ offset: Int64, _ client: TestClient, note: String? = nil) async throws {
-        var partition = OffsetCommitRequest.OffsetCommitRequestTopic.OffsetCommitRequestPartition()
-        partition.committedOffset = offset
-        if let note { partition.committedMetadata = note }
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        topic.name = "t"
-        topic.partitions = [partition]
-        var request = OffsetCommitRequest()
-        request.groupId = "g"
-        request.topics = [topic]
+        let request = OffsetCommitRequest.sample(offset, note: note)
         let answer = try await client.call(.offsetCommit, 7, request, OffsetCommitResponse.self)
         #expect(answer.topics.first?.partitions.first?.errorCode == 0)
     }
 
     static func waitForOffset(_ offset: Int64, _ client: TestClient) async throws {
         try await eventually("the group is at its offset") {
-            var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
-            topic.name = "t"
-            topic.partitionIndexes = [0]
-            var request = OffsetFetchRequest()
-            request.groupId = "g"
-            request.topics = [topic]
+            let request = OffsetFetchRequest.sample()
             let answer = try await client.call(.offsetFetch, 5, request, OffsetFetchResponse.self)
             return answer.topics.first?.partitions.first?.committedOffset == offset
         }

@@ -9,14 +9,8 @@ import Testing
     private let path = "/state/broker.json"
 
     @Test func `no changed bit gives another state`() async throws {
-        try files.makeDirectory("/state")
         let executor = ThreadExecutor(name: "state")
-        let file = try BrokerStateFile.open(
-            directory: "/state",
-            broker: 1,
-            files: files,
-            executor: executor
-        )
+        let file = try BrokerStateFile.ofFirstBroker(in: files, on: executor)
         try await file.save(ClusterID(UniqueID(high: 9, low: 9)))
         executor.stop()
         let whole = try BrokerStateFile.read(directory: "/state", files: files)

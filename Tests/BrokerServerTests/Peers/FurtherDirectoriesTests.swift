@@ -159,15 +159,9 @@ import Testing
     @Test func `a directory that has failed is left out once, and tried again after that`()
         async throws
     {
-        try files.makeDirectory("/state")
         let executor = ThreadExecutor(name: "state")
         func state() throws -> BrokerStateFile {
-            try BrokerStateFile.open(
-                directory: "/state",
-                broker: 1,
-                files: files,
-                executor: executor
-            )
+            try BrokerStateFile.ofFirstBroker(in: files, on: executor)
         }
         func look() throws -> FurtherDirectories {
             let state = try state()
@@ -201,15 +195,9 @@ import Testing
     @Test func `each directory remembers that it was refused as an older copy, until it is let in`()
         async throws
     {
-        try files.makeDirectory("/state")
         let executor = ThreadExecutor(name: "state")
         func open() throws -> BrokerStateFile {
-            try BrokerStateFile.open(
-                directory: "/state",
-                broker: 1,
-                files: files,
-                executor: executor
-            )
+            try BrokerStateFile.ofFirstBroker(in: files, on: executor)
         }
         let place = KnownDirectory(path: "/a", id: DirectoryID(UniqueID(high: 2, low: 2)))
         func log(found: UInt64, acceptance: UInt32 = 0) -> FurtherLog {
@@ -243,12 +231,7 @@ import Testing
         let log = FurtherLog(id: place.id, age: LogAge(found: 90, reached: 99), acceptance: 0)
         /// What a start with these directories tells of the further one.
         func start(with logs: [FurtherLog]) async throws -> (BrokerStateFile, found: UInt64?) {
-            let state = try BrokerStateFile.open(
-                directory: "/state",
-                broker: 1,
-                files: files,
-                executor: executor
-            )
+            let state = try BrokerStateFile.ofFirstBroker(in: files, on: executor)
             try await state.save([place])
             try await state.forgetRefusals(ofReplaced: logs)
             return (state, state.told(logs)?.first?.logAge.found)

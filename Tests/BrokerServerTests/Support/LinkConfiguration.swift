@@ -1,3 +1,4 @@
+import Disk
 import InterBroker
 import InterBrokerProtocol
 import Model
@@ -19,6 +20,22 @@ extension ControllerLink.Configuration {
                 directoryID: DirectoryID(UniqueID(high: 1, low: 1)),
                 session: SessionID(UniqueID(high: 2, low: 2))
             )
+        )
+    }
+}
+
+extension BrokerStateFile {
+    /// Opens the state of broker 1 in the folder `/state`, which is made if it is missing.
+    static func ofFirstBroker(
+        in files: MemoryFiles = MemoryFiles(),
+        on executor: any DiskExecutor
+    ) throws -> BrokerStateFile {
+        try files.makeDirectory("/state")
+        return try BrokerStateFile.open(
+            directory: "/state",
+            broker: 1,
+            files: files,
+            executor: executor
         )
     }
 }
