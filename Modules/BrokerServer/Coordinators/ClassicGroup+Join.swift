@@ -263,7 +263,6 @@ extension ClassicGroup {
         members[member].id = request.freshMemberID
         if leader == old.id { leader = request.freshMemberID }
         update(member, request, ticket, now)
-        renew(member, now)
         switch state {
         case .stable where !needsRebalance(after: old, members[member]):
             members[member].join = nil

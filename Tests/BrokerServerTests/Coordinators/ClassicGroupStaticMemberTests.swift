@@ -44,6 +44,18 @@ struct ClassicGroupStaticMemberTests {
         #expect(driver.syncs[sync]?.assignment == Array("1".utf8))
     }
 
+    @Test func `a new static member that repeats its join still waits longer than a session`() {
+        var (driver, a, _) = stable()
+        driver.join(driver.request(instance: "c"))
+        let again = driver.join(driver.request(instance: "c"))
+        driver.wait(.seconds(9))
+        #expect(driver.heartbeat(a, instance: "a") == .rebalanceInProgress)
+        driver.wait(.seconds(9))
+        driver.join(driver.request(a, instance: "a"))
+        #expect(driver.joins[again]?.error == nil)
+        #expect(driver.joins[again]?.generation == 3)
+    }
+
     @Test func `the former holder of a static place is fenced`() {
         var (driver, _, b) = stable()
         driver.join(driver.request(instance: "b"))
