@@ -188,7 +188,7 @@ final class FetchSession {
         precondition(items.count == order.count, "\(items.count) answers for \(order.count)")
         var (news, filled, others): ([FetchItem], [Int], [Int]) = ([], [], [])
         for (place, item) in zip(order, items) {
-            // What was refused is told anew when it is answered again.
+            // An error tells no offsets, so the next answer without an error has to tell them.
             let told = item.error == .none ? (item.highWatermark, item.logStartOffset) : (-1, -1)
             let hasRecords = item.bytes > 0
             if tellsAll || hasRecords || item.hasNews || told.0 != entries[place].highWatermark

@@ -11,7 +11,8 @@ import Telemetry
 ///
 /// - Thread: the shard's event loop.
 /// - Invariant: partitions are filled in the request's order. The first partition with data gives
-///   at least one whole batch whatever the limits; later ones give what fits.
+///   at least one whole batch whatever the limits; later ones give what fits. If the first one is
+///   read from disk, one later batch from memory may be larger than its partition's limit.
 final class PendingFetch: WaitingFetch {
     /// The receiver of the fetched records.
     enum Asker {

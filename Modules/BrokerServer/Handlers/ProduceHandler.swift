@@ -82,8 +82,7 @@ enum ProduceHandler {
     }
 }
 
-/// A batch that was checked, on its way to its partition: values only, so that it can be handed to
-/// another event loop.
+/// A batch that was checked, on its way to its partition on the same shard.
 struct CheckedBatch: Sendable {
     /// One batch, header included.
     var records: ByteBuffer

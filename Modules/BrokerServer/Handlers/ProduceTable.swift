@@ -22,8 +22,9 @@ final class ProduceTable {
         /// The next one of the same request, or the next free place.
         var next = -1
         var isEnded = false
-        /// How many partitions the request names of this topic, if this is the first of them; 0 if
-        /// this stands for a topic without any.
+        /// In a topic's first part: how many of its partitions the request names.
+        ///
+        /// A topic without any still has one part, with 0 here.
         var topicPartitions = 0
         var result = PartitionProduceResult()
         /// The topic's name, if this is its first partition.

@@ -173,7 +173,7 @@ extension Partition {
         produces.end(ticket, outcome.produceOutcome)
     }
 
-    /// Why no batch is taken now, however good it is; nil if one is.
+    /// Why the partition takes no batch at all now; nil if it takes batches.
     private func refusal(_ acknowledgement: Acknowledgement, _ replica: Replica) -> KafkaError? {
         if !replica.takesClientRecords { return .kafkaStorageError }
         guard case .copied(let count) = acknowledgement, inSyncCount(replica) < count else {

@@ -134,7 +134,7 @@ public final class Partition {
     let produces: ProduceTable
     /// The `restNumber` when the other shards last heard of this partition.
     var announcedRest: UInt64?
-    /// Whether a producer's batch is being proposed at this moment.
+    /// Whether a batch is being proposed at this moment; one that fails now is not in the log.
     var isProposing = false
     /// The shard that hosts it, which is told of its changes.
     weak var observer: Shard?
@@ -432,7 +432,7 @@ extension Partition: StateMachine {
         return LogBeginning(offset: offset, term: term, state: state.encoded())
     }
 
-    /// Notes the state's size, since segments must be larger, and lets old notes go.
+    /// Notes the size of the state that was saved, and lets old notes go.
     public func savedState(bytes: Int) {
         retention.stateBytes = UInt64(bytes)
         forgetEntries()

@@ -73,7 +73,7 @@ extension Partition {
         guard replica.takesOwnRecords else {
             return completion(.refused("the log has no room"))
         }
-        // The producer's next batch is judged by it, also before it is in the log.
+        // This batch counts when its producer's next one is judged, even before it is in the log.
         let producer = RecordBatchHeader(batch).flatMap { ProducerBatch($0) }
         if let producer {
             let marker = producer.kind == .marker ? TransactionMarker(batch: batch) : nil

@@ -294,7 +294,7 @@ enum TransactionRules {
 }
 
 extension TransactionMetadata {
-    /// Whether the present epoch was made to fence a producer, and no client may get it.
+    /// Whether the epochs are used up: the last one only fences, and no client may get it.
     fileprivate var isFenced: Bool { producer.epoch > Self.epochMax }
 
     /// Whether a client is the producer.
