@@ -111,13 +111,7 @@ public final class ConsoleServer: Sendable {
         return ServerBootstrap(group: group)
             .serverChannelOption(ChannelOptions.backlog, value: 64)
             .serverChannelOption(ChannelOptions.socketOption(.so_reuseaddr), value: 1)
-            // Without a free descriptor accept fails at once, and NIO would try without a pause.
-            .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let pause = AcceptBackoffHandler(backoffProvider: { _ in .milliseconds(100) })
-                    try channel.pipeline.syncOperations.addHandler(pause)
-                }
-            }
+            .serverChannelInitializer { $0.pipeline.addHandler(AcceptPause()) }
             .childChannelInitializer { channel in
                 gauge.add(1)
                 channel.closeFuture.whenComplete { _ in gauge.add(-1) }

@@ -3,6 +3,7 @@ import Logging
 public import Model
 public import NIOCore
 import NIOPosix
+import TLS
 
 /// The listener for Kafka clients: accepts, counts and sets up their connections.
 public enum KafkaListener {
@@ -64,13 +65,7 @@ public enum KafkaListener {
             // takes 256 turns: where turns are long, clients give up before that and queue again.
             .serverChannelOption(.maxMessagesPerRead, value: 64)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            // Without a free descriptor accept fails at once, and NIO would try without a pause.
-            .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let pause = AcceptBackoffHandler(backoffProvider: { _ in .milliseconds(100) })
-                    try channel.pipeline.syncOperations.addHandler(pause)
-                }
-            }
+            .serverChannelInitializer { $0.pipeline.addHandler(AcceptPause()) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // The kernel would take some MiB for each client that reads nothing, which count as
             // this process's in the end. What is on its way is not limited.
