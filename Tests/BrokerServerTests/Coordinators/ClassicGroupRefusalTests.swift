@@ -13,6 +13,13 @@ struct ClassicGroupRefusalTests {
         #expect(driver.joins[ticket]?.error == .invalidSessionTimeout)
     }
 
+    @Test(arguments: [(255, KafkaError.memberIDRequired), (256, .invalidRequest)])
+    func `a long protocol type is refused`(length: Int, error: KafkaError) {
+        var driver = ClassicGroupDriver()
+        let ticket = driver.join(driver.request(type: String(repeating: "p", count: length)))
+        #expect(driver.joins[ticket]?.error == error)
+    }
+
     @Test func `a member with no protocol in common is refused`() {
         var (driver, _, _) = ClassicGroupDriver.twoStable()
         let other = driver.join(driver.request(protocols: [("sticky", "topics")]))
