@@ -45,6 +45,10 @@ final class ConsumerGroupCoordinator {
     private var partitions: [PartitionID: OffsetsPartition] = [:]
     private var random = SystemRandomNumberGenerator()
     private var nextOffsetsCheck: NIODeadline
+    /// Offsets that sweeps may still look at in this tick; below 0 after a large group.
+    private var sweepCredit = ConsumerGroupCoordinator.sweptPerTick
+    /// To delete so many offsets takes about 10 ms, and as long again on each copy.
+    static let sweptPerTick = 2_000
 
     init(
         eventLoop: any EventLoop,
@@ -108,10 +112,22 @@ final class ConsumerGroupCoordinator {
         metrics.show(partitions.values.flatMap(\.states))
         let members = partitions.values.reduce(0) { $0 + $1.membersNotAlone }
         quickInterval = GroupTiming.quickInterval(forMembers: members)
+        sweepCredit = min(sweepCredit, 0) + Self.sweptPerTick
+        sweep()
         let now = surroundings.clock().uptime
         guard now >= nextOffsetsCheck else { return }
         nextOffsetsCheck = now + settings.offsetsCheckInterval
-        for partition in partitions.values { partition.expireOffsets() }
+        for partition in partitions.values { partition.planSweep(expires: true) }
+    }
+
+    private func sweep() {
+        // In any order: a partition whose sweeps follow each other must not keep the others out.
+        for partition in partitions.values.filter(\.hasSweep).shuffled() {
+            while sweepCredit > 0, partition.hasSweep {
+                let cost = partition.sweepGroup()
+                sweepCredit -= cost
+            }
+        }
     }
 
     /// Makes the groups of one partition of `__consumer_offsets`.
@@ -143,7 +159,8 @@ final class ConsumerGroupCoordinator {
     /// Forgets what groups have committed for topics that were deleted.
     func topicsDeleted(_ topics: [String]) {
         eventLoop.preconditionInEventLoop()
-        for partition in partitions.values { partition.topicsDeleted(topics) }
+        for partition in partitions.values { partition.planSweep(deletedTopics: topics) }
+        sweep()
     }
 
     /// The partition that a group belongs to; `notCoordinator` if it is not hosted here.

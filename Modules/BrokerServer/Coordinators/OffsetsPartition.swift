@@ -35,6 +35,10 @@ final class OffsetsPartition {
     var nextSizeNote = NIODeadline.distantPast
     /// What all groups hold together.
     var room = GroupRoom()
+    /// The sweep that is under way, if it has groups left.
+    var sweep = OffsetsSweep()
+    /// The one that follows it.
+    var nextSweep: OffsetsSweep?
 
     /// The partition's replica.
     private(set) weak var log: (any OffsetsLog)?
@@ -136,7 +140,7 @@ extension OffsetsPartition: CoordinatorPartition {
         phase = .active(leadership.term)
         loaded(self)
         // Topics may have been deleted while nobody coordinated.
-        writeTombstones(store.tombstones(where: isTopicDeleted()))
+        planSweep()
     }
 
     func stopped() {
@@ -184,6 +188,7 @@ extension OffsetsPartition: CoordinatorPartition {
         let dropped = groups
         (groups, modern, modernWrites, room) = ([:], [:], [:], GroupRoom())
         (wakeAt, modernWakeAt) = (.distantFuture, .distantFuture)
+        (sweep, nextSweep) = (OffsetsSweep(), nil)
         for var group in dropped.values { perform(group.die(.notCoordinator), of: group.id) }
         precondition(waiting.isEmpty, "\(waiting.count) requests wait without a group")
     }

@@ -268,24 +268,22 @@ extension StoredGroups {
         }
     }
 
-    /// The tombstones for every offset of topics that are gone.
-    func tombstones(where isGone: (TopicStamp) -> Bool) -> [OffsetsRecord] {
-        groups.keys.sorted().flatMap { id in
-            (groups[id]?.offsets ?? [:]).sorted { $0.key < $1.key }.flatMap { topic, partitions in
-                partitions.keys.sorted()
-                    .filter { partitions[$0]?.topic.map(isGone) ?? false }
-                    .map { .offset(group: id, topic: topic, partition: $0, nil) }
+    /// The tombstones for a group's offsets of topics that are gone.
+    ///
+    /// - Parameter names: the topics that are gone, for offsets without a stamp.
+    func tombstones(
+        of id: String,
+        where isGone: (TopicStamp) -> Bool,
+        orNamed names: Set<String>
+    ) -> [OffsetsRecord] {
+        var records: [OffsetsRecord] = []
+        for (topic, partitions) in groups[id]?.offsets ?? [:] {
+            for (partition, offset) in partitions
+            where offset.topic.map(isGone) ?? names.contains(topic) {
+                records.append(.offset(group: id, topic: topic, partition: partition, nil))
             }
         }
-    }
-
-    /// The tombstones for every offset of a deleted topic.
-    func tombstones(ofTopic topic: String) -> [OffsetsRecord] {
-        groups.keys.sorted().flatMap { id in
-            (groups[id]?.offsets[topic]?.keys.sorted() ?? []).map {
-                .offset(group: id, topic: topic, partition: $0, nil)
-            }
-        }
+        return records
     }
 
     /// The tombstones for every offset of a group, those of open transactions too.

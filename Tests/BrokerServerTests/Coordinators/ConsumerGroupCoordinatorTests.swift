@@ -238,6 +238,18 @@ struct ConsumerGroupCoordinatorTests {
         #expect(answer?.topics[0].partitions[0].errorCode == KafkaError.invalidGroupID.rawValue)
     }
 
+    @Test func `the offsets of many groups are deleted over several ticks`() {
+        let driver = GroupCoordinatorDriver()
+        func left() -> Int {
+            driver.service.sortedPartitions.reduce(0) { $0 + $1.store.groups.count }
+        }
+        for number in 0..<1_000 { _ = driver.commit([("t", 0)], group: "g\(number)") }
+        driver.service.topicsDeleted(["t"])
+        #expect(left() > 0)
+        for _ in 0..<10 { driver.service.tick() }
+        #expect(left() == 0)
+    }
+
     @Test func `deleted topics lose their commits`() throws {
         let driver = GroupCoordinatorDriver()
         _ = driver.commit([("t", 0)])

@@ -445,6 +445,7 @@ struct OffsetsPartitionTests {
         new.topics.create("t")
         #expect(try new.fetch()?.get()?.offsets["t"]?[0] == nil)
         new.log.lead(term: 3)
+        new.table.finishSweeps()
         #expect(new.table.store.offset("g", "t", 0) == nil)
         #expect(new.table.store.offset("g", "stays", 0)?.offset == 8)
         _ = new.commit(0)
