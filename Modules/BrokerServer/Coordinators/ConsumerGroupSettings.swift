@@ -47,6 +47,8 @@ public struct ConsumerGroupSettings: Sendable {
     public var offsetsRetention: TimeAmount = .hours(7 * 24)
     /// How often groups are looked through for expired offsets; 10 min.
     public var offsetsCheckInterval: TimeAmount = .minutes(10)
+    /// Groups of one partition that a tick changes for a deadline; the others wait for the next.
+    static let timeoutsPerTick = 100
     /// Bytes of the ids of a member, its instance and its rack where the coordinator assigns.
     static let nameBytesMax = 1_024
     /// Bytes of identities and subscriptions of a group that the coordinator assigns; 4 MB.

@@ -305,10 +305,13 @@ extension OffsetsPartition {
         tickModernGroups(now)
         guard wakeAt <= now.uptime, case .active = phase else { return }
         wakeAt = .distantFuture
+        var left = ConsumerGroupSettings.timeoutsPerTick
         for id in Array(groups.keys) {
             guard let due = groups[id]?.wakeAt else { continue }
-            if due <= now.uptime {
-                perform(withGroup(id, now) { $0.tick(now) }, of: id)
+            if due <= now.uptime, left > 0 {
+                let actions = withGroup(id, now) { $0.tick(now) }
+                if !actions.isEmpty { left -= 1 }
+                perform(actions, of: id)
                 forgetIfIdle(id)
             } else {
                 wakeAt = min(wakeAt, due)

@@ -471,6 +471,16 @@ struct OffsetsPartitionTests {
         #expect(driver.log.committed.isEmpty)
     }
 
+    @Test func `sessions of many groups that end together take several ticks`() {
+        let driver = OffsetsPartitionDriver()
+        driver.log.lead(term: 1)
+        for number in 0..<150 { _ = driver.join(in: "g\(number)") }
+        driver.wait(seconds: 3_600)
+        #expect(driver.table.states.filter { $0 != .empty }.count == 50)
+        driver.wait(seconds: 0)
+        #expect(driver.table.states.filter { $0 != .empty }.isEmpty)
+    }
+
     @Test func `the number of groups is bounded`() {
         var settings = ConsumerGroupSettings.quick
         settings.groupsMax = 1

@@ -245,9 +245,11 @@ extension OffsetsPartition {
     func tickModernGroups(_ now: CoordinatorTime) {
         guard modernWakeAt <= now.uptime else { return }
         modernWakeAt = .distantFuture
+        var left = ConsumerGroupSettings.timeoutsPerTick
         for live in modern.values {
-            if live.group.wakeAt <= now.uptime {
+            if live.group.wakeAt <= now.uptime, left > 0 {
                 let late = change(live) { $0.expire($1.now) }
+                if !late.isEmpty { left -= 1 }
                 noteRemoval(of: late, from: live.group.id)
             }
             modernWakeAt = min(modernWakeAt, live.group.wakeAt)
