@@ -42,9 +42,11 @@ extension Partition {
     }
 
     /// The leader epoch of the record with an offset, or of those behind the last one.
+    ///
+    /// It is -1 for compacted records, whose terms the log has forgotten. A later epoch would not
+    /// do: once librdkafka has committed that, it commits no position with an earlier one.
     func epoch(of offset: Offset) -> Int32 {
-        guard let runs = replica?.log.epochs else { return leaderEpoch }
-        return (runs.last { $0.firstOffset <= offset } ?? runs.first)?.term.leaderEpoch
-            ?? leaderEpoch
+        let run = replica?.log.epochs.last { $0.firstOffset <= offset }
+        return run?.term.leaderEpoch ?? -1
     }
 }

@@ -8,7 +8,7 @@ import Testing
 
 /// What clients ask of topics, logs and producers beside records.
 @Suite struct DescribeDataTests {
-    private static func offset(
+    static func offset(
         _ client: TestClient,
         at time: Int64,
         version: Int16 = 10

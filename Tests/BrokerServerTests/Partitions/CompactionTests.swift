@@ -277,6 +277,21 @@ import Testing
         try await again.stop()
     }
 
+    @Test func `a compacted record is not listed with the epoch of later ones`() async throws {
+        let broker = try await Self.broker()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        _ = try await ServingTests.produce(client, "t", Self.batch([("k", "old"), ("k", "new")]))
+        try await Self.endSegment(broker)
+        try await Self.compact(broker, until: 1, client)
+        let earliest = try await DescribeDataTests.offset(client, at: -2)
+        #expect(earliest.offset == 0 && earliest.leaderEpoch == -1)
+        let byTime = try await DescribeDataTests.offset(client, at: 0)
+        #expect(byTime.offset == 1 && byTime.leaderEpoch == -1)
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test func `the size of a partition is what cleaning has left and what came later`()
         async throws
     {
