@@ -333,7 +333,7 @@ extension ClusterController {
             throw RequestFailure(
                 .invalidTopicException,
                 """
-                \(topic.name) belongs to the cluster itself: consumer groups are found by the \
+                \(topic.name) belongs to the cluster itself: coordinators are found by the \
                 number of its partitions, which never changes.
                 """
             )
