@@ -68,7 +68,8 @@ extension Partition {
         forgetCleanedTransactions()
         abortsOfUsers.follow(producers.transactions)
         guard isConfirmedLeader, !isTending else { return false }
-        if history.open.bytes > 0, openNoticed == nil { openNoticed = now }
+        // The clock may have been set back.
+        if history.open.bytes > 0 { openNoticed = min(openNoticed ?? now, now) }
         let noticed = openNoticed ?? now
         let log = retention.limitsBytes ? measuredHistory() : history
         guard

@@ -83,6 +83,19 @@ private final class CalmCluster: SimulatedCluster {
         #expect(!partition.tend(now: now + 365 * Self.day))
     }
 
+    @Test func `a segment ends in time after the clock was set back`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["segment.ms": "3600000"])
+        try cluster.append()
+        let (_, shard, partition) = try #require(cluster.leading)
+        cluster.until(3_000_000, "the commit") { partition.highWatermark == 1 }
+        let now = shard.unixMilliseconds
+        partition.tend(now: now)
+        #expect(!partition.tend(now: now - 10 * Self.day))
+        #expect(partition.tend(now: now - 9 * Self.day))
+    }
+
     @Test func `a leader says that it refuses records when the disks of the others are full`()
         throws
     {
