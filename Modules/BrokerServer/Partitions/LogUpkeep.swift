@@ -44,13 +44,16 @@ final class LogUpkeep {
         let deletions = expired.take(now: now)
         if !deletions.isEmpty { BrokerLogLines.recordsExpired(deletions, shard.logger) }
         let partitions = shard.table.all
-        guard shard.mayTrimLogs, !partitions.isEmpty, let time = shard.retentionTime else { return }
+        guard shard.mayTrimLogs, !partitions.isEmpty else { return }
+        let time = shard.retentionTime
         // Many logs may be due at once: the next look goes on where this one ends.
         var (looked, commands) = (0, 0)
         while looked < partitions.count, commands < Self.logCommandsMax {
             tendedPlace = (tendedPlace + 1) % partitions.count
             looked += 1
-            if partitions[tendedPlace].tend(now: time) { commands += 1 }
+            if partitions[tendedPlace].tend(now: time ?? now, mayExpire: time != nil) {
+                commands += 1
+            }
         }
     }
 

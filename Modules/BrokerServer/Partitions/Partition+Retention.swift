@@ -60,10 +60,13 @@ extension Partition {
 
     /// Ends a segment or forgets records, if it is time; called once a second.
     ///
-    /// - Parameter now: Unix milliseconds.
+    /// - Parameters:
+    ///   - now: Unix milliseconds.
+    ///   - mayExpire: whether the time and the topic's settings can be trusted. If not, only that
+    ///     goes which a client has deleted, or which a saved state contains.
     /// - Returns: whether it was.
     @discardableResult
-    func tend(now: Int64) -> Bool {
+    func tend(now: Int64, mayExpire: Bool = true) -> Bool {
         recentRejections.forgetIfOld()
         forgetCleanedTransactions()
         abortsOfUsers.follow(producers.transactions)
@@ -71,15 +74,16 @@ extension Partition {
         // The clock may have been set back.
         if history.open.bytes > 0 { openNoticed = min(openNoticed ?? now, now) }
         let noticed = openNoticed ?? now
-        let log = retention.limitsBytes ? measuredHistory() : history
+        let rules = mayExpire || keepsState ? retention : Retention.never
+        let log = rules.limitsBytes ? measuredHistory() : history
         guard
-            let command = retention.command(
+            let command = rules.command(
                 for: log,
                 now: now,
                 noticed: noticed,
                 stable: lastStableOffset,
                 hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty,
-                isCrowded: isOpenSegmentCrowded
+                isCrowded: mayExpire && isOpenSegmentCrowded
             )
         else { return false }
         if case .endSegment = command {

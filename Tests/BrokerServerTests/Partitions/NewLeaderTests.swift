@@ -96,6 +96,20 @@ private final class CalmCluster: SimulatedCluster {
         #expect(partition.tend(now: now - 9 * Self.day))
     }
 
+    @Test func `no record expires while the settings may be old`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["retention.ms": "3600000"])
+        try cluster.append()
+        let (host, shard, partition) = try #require(cluster.leading)
+        partition.endSegment(now: shard.unixMilliseconds)
+        cluster.touch(host)
+        cluster.until(3_000_000, "the segment has ended") { !partition.history.ended.isEmpty }
+        let late = shard.unixMilliseconds + 365 * Self.day
+        #expect(!partition.tend(now: late, mayExpire: false))
+        #expect(partition.tend(now: late))
+    }
+
     @Test func `a leader says that it refuses records when the disks of the others are full`()
         throws
     {

@@ -281,6 +281,8 @@ import Testing
     {
         let broker = try await Self.broker()
         try await broker.createTopic("t")
+        // That needs no controllers: they may wait for this very room.
+        try await broker.reference.run { $0.shard.awaitControllers() }
         let client = try await broker.client()
         try await writeAndDeleteTwo(client, broker)
         await client.close()
