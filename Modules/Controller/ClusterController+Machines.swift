@@ -57,7 +57,14 @@ extension ClusterController {
     }
 
     /// What that clock shows now, in Unix milliseconds; -1 if too few brokers were heard.
-    var brokersMilliseconds: Int64 { brokersClock.map { $0 + uptime } ?? -1 }
+    ///
+    /// One of several is too few: it may share its machine, and a wrong clock, with this leader.
+    var brokersMilliseconds: Int64 {
+        let metadata = store.metadata
+        let isOneAway = metadata.brokers.contains { !$0.isOnline && !metadata.isLeaving($0.id) }
+        if isOneAway, metadata.onlineBrokers.count == 1 { return -1 }
+        return brokersClock.map { $0 + uptime } ?? -1
+    }
 
     /// Asks the other controllers from time to time how their machines are.
     func watchMachines() {

@@ -390,6 +390,25 @@ import Testing
         #expect(try await troubles().isEmpty)
     }
 
+    @Test func `the time of one broker counts only if the cluster has no other`() async throws {
+        let world = try await founded([1])
+        func beat(_ id: BrokerID, isLeaving: Bool = false) async throws -> Int64? {
+            let request = BrokerHeartbeatRequest(
+                session: session(1),
+                metadataVersion: 0,
+                digest: "",
+                isLeaving: isLeaving
+            )
+            return try await world.controller.heartbeat(request, of: id).brokersMilliseconds
+        }
+        try await world.register(1)
+        #expect(try await beat(1) != -1)
+        try await world.register(2)
+        _ = try await beat(2, isLeaving: true)
+        try await until { world.log.store.metadata.onlineBrokers.count == 1 }
+        #expect(try await beat(1) == -1)
+    }
+
     @Test func `the time of most brokers counts, and a machine that differs is named`() async throws
     {
         let world = try await founded([1])
