@@ -26,6 +26,10 @@ public final class LogDirectory: Sendable {
     public let setAside: [String]
     /// Whether a crash had cut the last write short; it was never acknowledged.
     public let hasTornEnd: Bool
+    /// Whether an only copy goes on although damage may have cost its newest entries.
+    ///
+    /// The next start does not know that any more.
+    public let mayHaveLostEntries: Bool
     /// How far the write-ahead log had come when it was opened, as a number that goes back only if
     /// damage has cost its end.
     ///
@@ -63,6 +67,7 @@ public final class LogDirectory: Sendable {
         damage = recovered.damage
         setAside = recovered.setAside
         hasTornEnd = recovered.hasTornEnd
+        mayHaveLostEntries = recovered.mayHaveLostEntries
         // Nothing was written yet.
         framesFound = writer.framesWritten.load(ordering: .relaxed)
         files = writer.files

@@ -27,6 +27,8 @@ struct RecoveredState {
     var setAside: [String] = []
     /// Whether the last write was cut short by a crash.
     var hasTornEnd = false
+    /// Whether an only copy goes on although its newest entries may be gone.
+    var mayHaveLostEntries = false
 }
 
 /// Brings a data directory into the state that was acknowledged.
@@ -118,7 +120,8 @@ struct Recovery {
             nextFile: lastFile + 2,
             nextFrame: place.frame,
             damage: Self.describe(scanner.damage, end: end),
-            hasTornEnd: scanner.hasTornEnd
+            hasTornEnd: scanner.hasTornEnd,
+            mayHaveLostEntries: fold.groups.values.contains { $0.isUncertain && $0.isSoleVoter }
         )
         progress.begin()
         try reading { () throws(DiskError) in

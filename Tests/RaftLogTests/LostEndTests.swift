@@ -42,6 +42,7 @@ import Testing
         for start in 1...2 {
             let again = try Harness(files)
             #expect((again.directory.damage != nil) == (start == 1))
+            #expect(again.directory.mayHaveLostEntries == (start == 1))
             #expect(again.groups[.metadata]?.isSuspect == true)
             #expect(again.groups[1002]?.isSuspect == true)
             let alone = try #require(again.groups[1001])
@@ -80,6 +81,7 @@ import Testing
         let writer = harness.directory.writer
         let file = try #require(writer.current)
         #expect(file.sequence == 3)
+        #expect(!harness.directory.mayHaveLostEntries)
         // One checkpoint is enough for that.
         let checkpoint = writer.checkpointSequence
         harness.directory.tryAgain()

@@ -74,6 +74,9 @@ final class HealthMonitor {
         if let lost = shard.table.all.first(where: { $0.replica?.hasLostState == true }) {
             shard.shared.limits.troubles.note(.lostState(topic: lost.topic, partition: lost.id))
         }
+        if let lost = shard.manager.directories.first(where: \.mayHaveLostEntries) {
+            shard.shared.limits.troubles.note(.lostRecords(directory: lost.path))
+        }
         let before = troubles
         troubles = shard.shared.limits.troubles.current()
         guard shard.others.number == 0 else { return }

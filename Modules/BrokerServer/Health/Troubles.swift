@@ -31,6 +31,8 @@ enum Trouble: Equatable, Sendable {
     case hangingWrites(directory: String)
     /// The only copy of a partition was started without any whole state.
     case lostState(topic: String, partition: Int32)
+    /// Only copies were started from a write-ahead log that may lack their newest records.
+    case lostRecords(directory: String)
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -45,6 +47,7 @@ enum Trouble: Equatable, Sendable {
         case hangingReads = "hanging_reads"
         case hangingWrites = "hanging_writes"
         case lostState = "lost_state"
+        case lostRecords = "lost_records"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -63,6 +66,7 @@ enum Trouble: Equatable, Sendable {
         case .hangingReads: .hangingReads
         case .hangingWrites: .hangingWrites
         case .lostState: .lostState
+        case .lostRecords: .lostRecords
         }
     }
 
@@ -94,6 +98,8 @@ enum Trouble: Equatable, Sendable {
         case .hangingWrites(let directory): "writes to \(directory) do not return in time"
         case .lostState(let topic, let number):
             "\(topic)-\(number) has lost its saved state, and any delayed messages in it"
+        case .lostRecords(let directory):
+            "partitions whose only copy is in \(directory) may have lost their newest records"
         }
     }
 
@@ -136,6 +142,11 @@ enum Trouble: Equatable, Sendable {
                 + "partition. martlet delayed list TOPIC shows what still waits: send the rest "
                 + "again. Look at the disk: dmesg; smartctl -a. This is said until a restart of "
                 + "the broker finds a whole state; one is saved whenever a segment ends."
+        case .lostRecords:
+            "The broker's start has missed a part of the write-ahead log. The offsets of lost "
+                + "records are used again. Check what producers, groups and transactions did last "
+                + "before that start. Look at the disk: dmesg; smartctl -a. This is said until "
+                + "the broker is restarted."
         }
     }
 }
