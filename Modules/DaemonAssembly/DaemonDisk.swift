@@ -21,7 +21,8 @@ public struct DaemonDisk: Sendable {
         return ReservedFiles(
             files,
             reserve: DiskReserve(in: path, bytes: log.diskReserveBytes, files),
-            urgentSuffix: StatePoint.fileSuffix
+            // A broker obeys no order to delete before it has stored the leader's epoch.
+            urgentSuffixes: [StatePoint.fileSuffix, "/broker.json.new"]
         )
     }
 }

@@ -8,27 +8,27 @@ public struct ReservedFiles: FileStore {
     /// What is given up when there is no room.
     public let reserve: DiskReserve
     private let files: any FileStore
-    private let urgentSuffix: String?
+    private let urgentSuffixes: [String]
 
     /// Adds a reserve to a file system.
     ///
-    /// - Parameter urgentSuffix: how the names of those files end without which no room can be
-    ///   made. The last part of the reserve is kept for them and for removals. With nil, every call
-    ///   may take all of it.
-    public init(_ files: any FileStore, reserve: DiskReserve, urgentSuffix: String? = nil) {
+    /// - Parameter urgentSuffixes: how the names of those files end without which no room can be
+    ///   made. The last part of the reserve is kept for them and for removals. With none, every
+    ///   call may take all of it.
+    public init(_ files: any FileStore, reserve: DiskReserve, urgentSuffixes: [String] = []) {
         self.files = files
         self.reserve = reserve
-        self.urgentSuffix = urgentSuffix
+        self.urgentSuffixes = urgentSuffixes
     }
 
     private func loan(for path: String) -> Loan {
-        guard let urgentSuffix else { return Loan(reserve, .all) }
-        let isUrgent = path.utf8.reversed().starts(with: urgentSuffix.utf8.reversed())
+        guard !urgentSuffixes.isEmpty else { return Loan(reserve, .all) }
+        let isUrgent = urgentSuffixes.contains { path.hasSuffix($0) }
         return Loan(reserve, isUrgent ? .allInSmallPieces : .allButLastPart)
     }
 
     private var loanForRemoval: Loan {
-        Loan(reserve, urgentSuffix == nil ? .all : .allInSmallPieces)
+        Loan(reserve, urgentSuffixes.isEmpty ? .all : .allInSmallPieces)
     }
 
     /// Opens a file.

@@ -82,7 +82,7 @@ import Testing
         let reserve = DiskReserve(in: "/data", bytes: 32 << 10, files)
         files.setCapacity(1 << 30)
         reserve.refill(keeping: 5)
-        let reserved = ReservedFiles(files, reserve: reserve, urgentSuffix: ".state")
+        let reserved = ReservedFiles(files, reserve: reserve, urgentSuffixes: [".state", ".new"])
         let log = try reserved.open("/data/1.log", .create)
         // The reserve is a fiftieth of this disk, and nothing else is free.
         try files.open("/data/other", .create).allocate(from: 0, to: 49 * (32 << 10))
@@ -91,8 +91,12 @@ import Testing
             // As a segment does, it takes what it can get.
             let block = [UInt8](repeating: 7, count: 1 << 10)
             while (try? log.write(block, at: log.size())) != nil {}
-            if number == 1 { #expect(reserve.bytes == 8 << 10) }
-            try reserved.open("/data/\(number).state", .create).write(block, at: 0)
+            if number == 1 {
+                #expect(reserve.bytes == 8 << 10)
+                try reserved.open("/data/1.state", .create).write(block, at: 0)
+            } else {
+                try reserved.replace("broker.json", in: "/data", with: block)
+            }
         }
     }
 }
