@@ -56,7 +56,8 @@ public struct ProblemHistory: Sendable {
             return judge([.replicaSuspect, .entryDamaged, .entryLost], [.entryRepaired])
         case .noLeader(let topic, let number):
             guard entry.isAbout(topic, number) else { return nil }
-            return judge([.leaderLost, .quorumLost], [.leaderElected])
+            // A leader that goes for another reason has a successor, whose journal may be missing.
+            return judge([.quorumLost], [.leaderElected])
         case .hangingTransaction(let topic, let number):
             guard entry.isAbout(topic, number) else { return nil }
             return judge([.transactionHangs], [.transactionEnded])

@@ -47,6 +47,14 @@ import Testing
         #expect(history.beginning(of: .damage(broker: 1)) == nil, "it is whole again")
     }
 
+    @Test func `a handover does not begin a time without a leader`() throws {
+        let place = ["MARTLET_TOPIC": "orders", "MARTLET_PARTITION": "0"]
+        let history = ProblemHistory([
+            try entry(1, .leaderElected, place), try entry(2, .leaderLost, place),
+        ])
+        #expect(history.beginning(of: .noLeader(topic: "orders", number: 0)) == nil)
+    }
+
     @Test func `a transaction hangs until a leader says that it has ended`() throws {
         let (first, second) = (
             ["MARTLET_TOPIC": "orders", "MARTLET_PARTITION": "0"],
