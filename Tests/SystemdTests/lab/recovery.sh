@@ -27,11 +27,13 @@ systemctl start brokerd &
 start=$!
 : >/tmp/statuses
 # A slow machine: in each round it runs for a moment, and is stopped for the rest. The first rounds
-# are so short that a fast machine takes long enough, too.
+# are so short that a fast machine takes long enough, too. They begin when the daemon has spoken:
+# before that systemd is still making its sandbox, and nobody can ask for more time.
 round=0
 while kill -0 $start 2>/dev/null; do
     pid=$(p MainPID brokerd)
-    if [ "$pid" != 0 ] && [ "$(p SubState brokerd)" = start ]; then
+    if [ "$pid" != 0 ] && [ "$(p SubState brokerd)" = start ] &&
+        [[ $(p StatusText brokerd) == starting* ]]; then
         kill -STOP "$pid"
         for _ in 1 2 3; do
             sleep 0.3
