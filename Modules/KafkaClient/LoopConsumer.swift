@@ -73,6 +73,7 @@ final class LoopConsumer {
     private var byName: [PartitionName: Position] = [:]
     private var isStopped = false
     private var isPaused = false
+    private var isRenewalPlanned = false
 
     init(core: ClientCore, options: ConsumerOptions, handler: @escaping (ConsumerEvent) -> Void) {
         self.core = core
@@ -329,9 +330,14 @@ final class LoopConsumer {
 
     /// Renews the metadata and goes on with what was held; the others go on meanwhile.
     private func renew() {
-        core.after(core.options.retryPause) { [self] in
-            guard !isStopped else { return }
-            core.refresh { [self] _ in release(after: .zero) }
+        // A renewal releases all partitions, so one for each leader that fails would multiply.
+        if !isRenewalPlanned {
+            isRenewalPlanned = true
+            core.after(core.options.retryPause) { [self] in
+                isRenewalPlanned = false
+                guard !isStopped else { return }
+                core.refresh { [self] _ in release(after: .zero) }
+            }
         }
         if positions.contains(where: { !$0.isHeld && !$0.isFetching }) { fetchAll() }
     }
