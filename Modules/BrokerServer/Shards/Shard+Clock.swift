@@ -21,6 +21,8 @@ final class ControllersClock: Sendable {
     private let isAwaited = Atomic(false)
     /// The uptime in milliseconds from which their time counts without that of most brokers.
     private let waitEnd = Atomic(unknown)
+    /// Whether the time of most brokers was ever told.
+    private let wasAgreed = Atomic(false)
     private let differs = Atomic(false)
     /// Clocks that differ by less count as equal; milliseconds.
     private static let tolerance: Int64 = 60_000
@@ -57,7 +59,8 @@ final class ControllersClock: Sendable {
         // Until a new leader has heard enough brokers, what was told before still counts.
         if agreed >= 0 {
             difference.store(agreed - uptime, ordering: .relaxed)
-        } else if difference.load(ordering: .relaxed) == Self.unknown {
+            wasAgreed.store(true, ordering: .relaxed)
+        } else if !wasAgreed.load(ordering: .relaxed) {
             // Controllers with full disks cannot note that absent brokers are offline.
             let end = min(waitEnd.load(ordering: .relaxed), uptime + Self.waitMax)
             waitEnd.store(end, ordering: .relaxed)

@@ -48,6 +48,16 @@ import Testing
         #expect(clock.earlier(unix: wrong, uptime: 1_600_000) == now + 60_000)
     }
 
+    @Test func `after the wait a leader's clock that is set right counts at once`() {
+        let clock = ControllersClock()
+        clock.beginWaiting()
+        for uptime: Int64 in [0, 600_000] {
+            _ = clock.note(now - tenDays, brokers: -1, unix: now, uptime: uptime)
+        }
+        _ = clock.note(now, brokers: -1, unix: now, uptime: 601_000)
+        #expect(clock.earlier(unix: now, uptime: 601_000) == now)
+    }
+
     @Test func `a controller leader with the same wrong clock makes no record too old`() {
         let (clock, wrong) = (ControllersClock(), now + tenDays)
         clock.beginWaiting()
