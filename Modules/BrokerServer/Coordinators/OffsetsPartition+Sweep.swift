@@ -4,7 +4,7 @@ import NIOCore
 /// One look at all groups of a partition, for offsets to delete.
 ///
 /// There can be millions of offsets, so it goes group by group, over many turns of the loop.
-/// Clients see no offsets of deleted topics meanwhile: `CommittedOffsets` leaves them out.
+/// Meanwhile `CommittedOffsets` hides the offsets of deleted topics, if they have a `TopicStamp`.
 struct OffsetsSweep {
     /// For offsets of old releases, which know their topic only by its name.
     fileprivate(set) var deletedTopics: Set<String> = []
