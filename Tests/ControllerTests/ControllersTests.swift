@@ -397,13 +397,14 @@ import Testing
                 session: session(1),
                 metadataVersion: 0,
                 digest: "",
-                isLeaving: isLeaving
+                isLeaving: isLeaving,
+                featureLevel: FeatureLevel.newest
             )
             return try await world.controller.heartbeat(request, of: id).brokersMilliseconds
         }
-        try await world.register(1)
+        try await world.register(1, level: FeatureLevel.newest)
         #expect(try await beat(1) != -1)
-        try await world.register(2)
+        try await world.register(2, level: FeatureLevel.newest)
         _ = try await beat(2, isLeaving: true)
         try await until { world.log.store.metadata.onlineBrokers.count == 1 }
         #expect(try await beat(1) == -1)
