@@ -159,7 +159,8 @@ final class ConsumerGroupCoordinator {
     /// Forgets what groups have committed for topics that were deleted.
     func topicsDeleted(_ topics: [String]) {
         eventLoop.preconditionInEventLoop()
-        for partition in partitions.values { partition.planSweep(deletedTopics: topics) }
+        let names = Set(topics)
+        for partition in partitions.values { partition.deleteOffsets(ofTopics: names) }
         sweep()
     }
 

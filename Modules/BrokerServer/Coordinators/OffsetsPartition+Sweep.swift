@@ -4,10 +4,8 @@ import NIOCore
 /// One look at all groups of a partition, for offsets to delete.
 ///
 /// There can be millions of offsets, so it goes group by group, over many turns of the loop.
-/// Meanwhile `CommittedOffsets` hides the offsets of deleted topics, if they have a `TopicStamp`.
+/// Meanwhile `CommittedOffsets` hides the offsets of deleted topics.
 struct OffsetsSweep {
-    /// For offsets of old releases, which know their topic only by its name.
-    fileprivate(set) var deletedTopics: Set<String> = []
     /// Whether it also deletes what was kept for too long.
     fileprivate(set) var expires = false
     /// The groups that it has not looked at yet.
@@ -15,11 +13,21 @@ struct OffsetsSweep {
 }
 
 extension OffsetsPartition {
-    /// Has the offsets of deleted topics looked for, after the sweep that is under way.
-    func planSweep(deletedTopics: [String] = [], expires: Bool = false) {
+    /// Begins to delete the offsets of topics that were just deleted.
+    func deleteOffsets(ofTopics names: Set<String>) {
+        guard case .active = phase else { return }
+        // Offsets without a stamp cannot wait: they would count for a new topic of the same name.
+        let old = store.groups.filter { $0.value.unstampedCount > 0 }.keys
+        writeTombstones(
+            old.flatMap { store.tombstones(of: $0) { $1 == nil && names.contains($0) } }
+        )
+        planSweep()
+    }
+
+    /// Plans a search for offsets of deleted topics, after the sweep that is under way.
+    func planSweep(expires: Bool = false) {
         guard case .active = phase else { return }
         if nextSweep == nil { nextSweep = OffsetsSweep() }
-        nextSweep?.deletedTopics.formUnion(deletedTopics)
         if expires { nextSweep?.expires = true }
     }
 
@@ -35,8 +43,8 @@ extension OffsetsPartition {
         guard let id = sweep.groups.popLast(), let count = store.groups[id]?.offsetCount else {
             return 1
         }
-        let gone = store.tombstones(of: id, where: isTopicDeleted(), orNamed: sweep.deletedTopics)
-        writeTombstones(gone)
+        let isDeleted = isTopicDeleted()
+        writeTombstones(store.tombstones(of: id) { $1.map(isDeleted) == true })
         if sweep.expires { expireOffsets(of: id) }
         // A group may take a batch of its own, which costs more than a record.
         return count + 10

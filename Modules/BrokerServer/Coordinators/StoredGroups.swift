@@ -48,6 +48,8 @@ struct StoredGroups: Equatable, Sendable {
         var modern: StoredModernGroup?
         var offsets: [String: [Int32: CommittedOffset]] = [:]
         var offsetCount = 0
+        /// How many of them have no `TopicStamp`.
+        var unstampedCount = 0
         /// Roughly what `offsets` occupy in memory.
         var offsetBytes = 0
         /// What open transactions will commit, by their producers.
@@ -140,6 +142,8 @@ struct StoredGroups: Equatable, Sendable {
             let old = groups[id, default: Group()].offsets[topic, default: [:]]
                 .updateValue(offset, forKey: partition)
             if old == nil { groups[id, default: Group()].offsetCount += 1 }
+            if let old, old.topic == nil { groups[id]?.unstampedCount -= 1 }
+            if offset.topic == nil { groups[id]?.unstampedCount += 1 }
             let growth = offset.byteCount - (old?.byteCount ?? 0)
             if growth != 0 { groups[id]?.offsetBytes += growth }
             return
@@ -147,6 +151,7 @@ struct StoredGroups: Equatable, Sendable {
         if let old = groups[id]?.offsets[topic]?.removeValue(forKey: partition) {
             groups[id]?.offsetBytes -= old.byteCount
             groups[id]?.offsetCount -= 1
+            if old.topic == nil { groups[id]?.unstampedCount -= 1 }
             if groups[id]?.offsets[topic]?.isEmpty == true { groups[id]?.offsets[topic] = nil }
         }
         dropIfEmpty(id)
@@ -269,17 +274,13 @@ extension StoredGroups {
     }
 
     /// The tombstones for a group's offsets of topics that are gone.
-    ///
-    /// - Parameter names: the topics that are gone, for offsets without a stamp.
     func tombstones(
         of id: String,
-        where isGone: (TopicStamp) -> Bool,
-        orNamed names: Set<String>
+        where isGone: (_ topic: String, TopicStamp?) -> Bool
     ) -> [OffsetsRecord] {
         var records: [OffsetsRecord] = []
         for (topic, partitions) in groups[id]?.offsets ?? [:] {
-            for (partition, offset) in partitions
-            where offset.topic.map(isGone) ?? names.contains(topic) {
+            for (partition, offset) in partitions where isGone(topic, offset.topic) {
                 records.append(.offset(group: id, topic: topic, partition: partition, nil))
             }
         }

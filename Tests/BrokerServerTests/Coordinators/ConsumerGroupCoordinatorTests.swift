@@ -14,15 +14,18 @@ final class GroupCoordinatorDriver {
 
     let loop = EmbeddedEventLoop()
     let clock = Clock()
+    let topics = OffsetsPartitionDriver.Topics()
     let service: ConsumerGroupCoordinator
     var logs: [FakeOffsetsLog] = []
     static let partitions: Int32 = 4
 
     init(leading: Bool = true, hasTopic: Bool = true) {
-        let clock = clock
+        let (clock, topics) = (clock, topics)
         let surroundings = ConsumerGroupCoordinator.Surroundings(
             partitionCount: { hasTopic ? Self.partitions : nil },
             partitionExists: { topic, partition in topic == "t" && (0..<3).contains(partition) },
+            stamp: { topics.stamps[$0] },
+            isTopicDeleted: topics.gone,
             clock: {
                 CoordinatorTime(
                     uptime: .uptimeNanoseconds(clock.seconds * 1_000_000_000),
@@ -238,14 +241,17 @@ struct ConsumerGroupCoordinatorTests {
         #expect(answer?.topics[0].partitions[0].errorCode == KafkaError.invalidGroupID.rawValue)
     }
 
-    @Test func `the offsets of many groups are deleted over several ticks`() {
+    @Test(arguments: [true, false])
+    func `only offsets with a stamp are deleted over several ticks`(haveStamps: Bool) {
         let driver = GroupCoordinatorDriver()
+        if haveStamps { driver.topics.create("t") }
         func left() -> Int {
             driver.service.sortedPartitions.reduce(0) { $0 + $1.store.groups.count }
         }
         for number in 0..<1_000 { _ = driver.commit([("t", 0)], group: "g\(number)") }
+        driver.topics.stamps["t"] = nil
         driver.service.topicsDeleted(["t"])
-        #expect(left() > 0)
+        #expect((left() > 0) == haveStamps)
         for _ in 0..<10 { driver.service.tick() }
         #expect(left() == 0)
     }

@@ -14,7 +14,7 @@ extension OffsetsPartition {
     }
 
     func topicsDeleted(_ topics: [String]) {
-        planSweep(deletedTopics: topics)
+        deleteOffsets(ofTopics: Set(topics))
         finishSweeps()
     }
 }
@@ -28,7 +28,7 @@ extension OffsetsPartition {
             for id in ["a", "b"] { _ = driver.commit(1, in: id, topic: topic) }
         }
         driver.topics.create("t")
-        driver.table.planSweep(deletedTopics: ["t"])
+        driver.table.deleteOffsets(ofTopics: ["t"])
         _ = driver.table.sweepGroup()
         for id in ["a", "b"] { _ = driver.commit(2, in: id) }
         driver.topics.stamps["u"] = nil
