@@ -129,7 +129,7 @@ extension ClusterClient {
         request.action = action
         request.brokerId = broker
         request.movesMax = movesMax
-        let response: BalanceClusterResponse = try await askQuorum(
+        let response: BalanceClusterResponse = try await askBroker(
             .balanceCluster,
             request,
             patiently: patiently

@@ -63,7 +63,7 @@ extension ClusterClient {
         var request = DescribeChangesRequest()
         (request.since, request.afterVersion) = (since, version)
         while true {
-            let page: DescribeChangesResponse = try await askQuorum(.describeChanges, request) {
+            let page: DescribeChangesResponse = try await askBroker(.describeChanges, request) {
                 ($0.errorCode, $0.errorMessage)
             }
             list.changes += page.changes.map { ChangeDescription($0) }

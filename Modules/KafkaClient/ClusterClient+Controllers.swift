@@ -23,7 +23,7 @@ extension ClusterClient {
         topic.partitions = [partition]
         var request = DescribeQuorumRequest()
         request.topics = [topic]
-        let response: DescribeQuorumResponse = try await askQuorum(
+        let response: DescribeQuorumResponse = try await askBroker(
             .describeQuorum,
             request,
             patiently: patiently,
@@ -50,7 +50,7 @@ extension ClusterClient {
         var request = AddRaftVoterRequest()
         request.voterId = id
         request.listeners = [listener]
-        let _: AddRaftVoterResponse = try await askQuorum(.addRaftVoter, request) {
+        let _: AddRaftVoterResponse = try await askBroker(.addRaftVoter, request) {
             ($0.errorCode, $0.errorMessage)
         }
     }
@@ -59,13 +59,15 @@ extension ClusterClient {
     public func removeController(_ id: Int32) async throws(KafkaClientError) {
         var request = RemoveRaftVoterRequest()
         request.voterId = id
-        let _: RemoveRaftVoterResponse = try await askQuorum(.removeRaftVoter, request) {
+        let _: RemoveRaftVoterResponse = try await askBroker(.removeRaftVoter, request) {
             ($0.errorCode, $0.errorMessage)
         }
     }
 
-    /// Asks any broker, which asks the controllers; what is asked twice is done once.
-    func askQuorum<Request: KafkaMessage, Response: KafkaMessage>(
+    /// Asks the broker at `address`, or any broker.
+    ///
+    /// - Parameter patiently: whether the request is repeated after an error that may pass.
+    func askBroker<Request: KafkaMessage, Response: KafkaMessage>(
         _ api: ApiKey,
         _ request: Request,
         patiently: Bool = true,

@@ -40,7 +40,7 @@ extension ClusterClient {
         var asked = brokers
         if asked == nil { asked = try? await describe(topics: []).brokers }
         for broker in asked ?? [] {
-            let answer: DescribeLogDirsResponse? = try? await askQuorum(
+            let answer: DescribeLogDirsResponse? = try? await askBroker(
                 .describeLogDirs,
                 request,
                 patiently: false,

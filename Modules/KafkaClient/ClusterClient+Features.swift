@@ -41,7 +41,7 @@ extension ClusterClient {
         var request = UpdateFeaturesRequest()
         request.featureUpdates = [update]
         request.validateOnly = validateOnly
-        let _: UpdateFeaturesResponse = try await askQuorum(.updateFeatures, request) {
+        let _: UpdateFeaturesResponse = try await askBroker(.updateFeatures, request) {
             ($0.errorCode, $0.errorMessage)
         }
     }

@@ -53,7 +53,7 @@ extension ClusterClient {
         topic.partitions = [wanted]
         var request = DescribeQuorumRequest()
         request.topics = [topic]
-        let response: DescribeQuorumResponse = try await askQuorum(
+        let response: DescribeQuorumResponse = try await askBroker(
             .describeQuorum,
             request,
             patiently: patiently
@@ -106,7 +106,7 @@ extension ClusterClient {
     func elect(
         _ request: ElectLeadersRequest
     ) async throws(KafkaClientError) -> [(partition: PartitionName, error: KafkaClientError)] {
-        let response: ElectLeadersResponse = try await askQuorum(.electLeaders, request) {
+        let response: ElectLeadersResponse = try await askBroker(.electLeaders, request) {
             ($0.errorCode, nil)
         }
         return response.replicaElectionResults.flatMap { topic in
@@ -122,7 +122,7 @@ extension ClusterClient {
     public func releaseBroker(_ id: Int32) async throws(KafkaClientError) {
         var request = UnregisterBrokerRequest()
         request.brokerId = id
-        let _: UnregisterBrokerResponse = try await askQuorum(.unregisterBroker, request) {
+        let _: UnregisterBrokerResponse = try await askBroker(.unregisterBroker, request) {
             ($0.errorCode, $0.errorMessage)
         }
     }

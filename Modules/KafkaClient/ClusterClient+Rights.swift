@@ -16,7 +16,7 @@ extension ClusterClient {
         request.hostFilter = filter.host
         request.operation = filter.operation?.rawValue ?? Self.any
         request.permissionType = filter.permission?.rawValue ?? Self.any
-        let response: DescribeAclsResponse = try await askQuorum(.describeAcls, request) {
+        let response: DescribeAclsResponse = try await askBroker(.describeAcls, request) {
             ($0.errorCode, $0.errorMessage)
         }
         return response.resources.flatMap { resource in

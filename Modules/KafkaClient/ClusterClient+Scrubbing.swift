@@ -35,7 +35,7 @@ extension ClusterClient {
         var request = ScrubTopicRequest()
         request.topicName = topic
         request.begins = begins
-        let response: ScrubTopicResponse = try await askQuorum(
+        let response: ScrubTopicResponse = try await askBroker(
             .scrubTopic,
             request,
             through: address

@@ -182,7 +182,7 @@ extension ClusterClient {
     public func brokerAddresses() async -> [Int32: Address] {
         var request = DescribeClusterRequest()
         request.includeFencedBrokers = true
-        let answer: DescribeClusterResponse? = try? await askQuorum(
+        let answer: DescribeClusterResponse? = try? await askBroker(
             .describeCluster,
             request,
             patiently: false

@@ -26,7 +26,7 @@ extension ClusterClient {
     public func users() async throws(KafkaClientError) -> [UserDescription] {
         var request = DescribeUserScramCredentialsRequest()
         request.users = nil
-        let response: DescribeUserScramCredentialsResponse = try await askQuorum(
+        let response: DescribeUserScramCredentialsResponse = try await askBroker(
             .describeUserScramCredentials,
             request
         ) { ($0.errorCode, $0.errorMessage) }
