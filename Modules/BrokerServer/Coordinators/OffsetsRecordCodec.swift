@@ -63,9 +63,18 @@ enum OffsetsRecordCodec {
     }
 
     /// Hands out the records of a whole batch; returns how many could not be read.
-    ///
-    /// Control batches hold nothing for groups; compressed ones are never written here.
     static func read(_ batch: [UInt8], _ body: (OffsetsRecord) -> Void) -> Int {
+        readRecords(of: batch, decode: { read(key: $0.key, value: $0.value, $0.headers) }, body)
+    }
+
+    /// Decodes each record of a coordinator's batch; returns how many could not be read.
+    ///
+    /// Control batches hold no such records, and coordinators never write compressed ones.
+    static func readRecords<Decoded>(
+        of batch: [UInt8],
+        decode: (Record) -> Decoded?,
+        _ body: (Decoded) -> Void
+    ) -> Int {
         guard let header = RecordBatchHeader(batch) else { return 1 }
         guard !header.attributes.contains(.control) else { return 0 }
         guard header.attributes.codec == 0 else { return 1 }
@@ -73,11 +82,7 @@ enum OffsetsRecordCodec {
         var iterator = RecordIterator(records, count: header.recordCount)
         var unreadable = 0
         while let record = iterator.next() {
-            if let read = read(key: record.key, value: record.value, record.headers) {
-                body(read)
-            } else {
-                unreadable += 1
-            }
+            if let decoded = decode(record) { body(decoded) } else { unreadable += 1 }
         }
         return unreadable + (iterator.isDamaged ? 1 : 0)
     }

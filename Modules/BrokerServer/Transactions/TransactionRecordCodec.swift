@@ -51,17 +51,7 @@ enum TransactionRecordCodec {
 
     /// Hands out the records of a whole batch; returns how many could not be read.
     static func read(_ batch: [UInt8], _ body: (TransactionRecord) -> Void) -> Int {
-        guard let header = RecordBatchHeader(batch) else { return 1 }
-        guard !header.attributes.contains(.control) else { return 0 }
-        // Compressed ones are never written here.
-        guard header.attributes.codec == 0 else { return 1 }
-        let records = Array(batch.dropFirst(RecordBatchHeader.size))
-        var iterator = RecordIterator(records, count: header.recordCount)
-        var unreadable = 0
-        while let record = iterator.next() {
-            if let read = read(record) { body(read) } else { unreadable += 1 }
-        }
-        return unreadable + (iterator.isDamaged ? 1 : 0)
+        OffsetsRecordCodec.readRecords(of: batch, decode: { read($0) }, body)
     }
 
     private static func read(_ record: Record) -> TransactionRecord? {
