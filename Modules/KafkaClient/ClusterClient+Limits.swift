@@ -43,14 +43,7 @@ extension ClusterClient {
                 }
             }
         }
-        let result = response.results.first ?? DescribeConfigsResponse.DescribeConfigsResult()
-        if let error = KafkaClientError(code: result.errorCode, message: result.errorMessage) {
-            throw error
-        }
-        return result.configs.map {
-            // Kafka's source 5: the built-in default.
-            ConfigDescription(name: $0.name, value: $0.value, isDefault: $0.configSource == 5)
-        }.sorted { $0.name < $1.name }
+        return try Self.settings(in: response.results.first)
     }
 
     /// Changes what is configured for all brokers, or only asks whether it could be done.

@@ -209,9 +209,15 @@ extension ClusterClient {
     public func configs(
         ofTopic name: String
     ) async throws(KafkaClientError) -> [ConfigDescription] {
-        guard let result = try await describeConfigs(ofTopics: [name], keys: nil).first else {
-            return []
-        }
+        let results = try await describeConfigs(ofTopics: [name], keys: nil)
+        return try Self.settings(in: results.first)
+    }
+
+    /// The settings in a broker's answer, sorted by name; throws the answer's error.
+    static func settings(
+        in result: DescribeConfigsResponse.DescribeConfigsResult?
+    ) throws(KafkaClientError) -> [ConfigDescription] {
+        guard let result else { return [] }
         if let error = KafkaClientError(code: result.errorCode, message: result.errorMessage) {
             throw error
         }
