@@ -83,7 +83,7 @@ final class ControllersClock: Sendable {
         return isAwaited.load(ordering: .relaxed) ? nil : unix
     }
 
-    /// A time as it may be stored: that of the cluster, if it is far behind that.
+    /// A time as it may be stored: no more than `tolerance` behind the time of the cluster.
     func raised(_ time: Int64, uptime: Int64) -> Int64 {
         let reached = reached.load(ordering: .relaxed)
         return reached == Self.unknown ? time : max(time, uptime + reached - Self.tolerance)
