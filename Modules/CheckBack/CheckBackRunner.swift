@@ -37,7 +37,7 @@ public final class CheckBackRunner: Sendable {
     /// Makes a runner; nothing is started before the first question.
     public init(_ settings: CheckBackSettings) { self.settings = settings }
 
-    /// Asks once; who asks has to limit how many questions wait.
+    /// Asks once; the caller has to limit how many questions wait.
     ///
     /// - Parameters:
     ///   - values: parameters of the URL; for a program, variables `MARTLET_NAME` in capitals.

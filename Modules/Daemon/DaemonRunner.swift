@@ -150,7 +150,7 @@ public struct DaemonRunner: Sendable {
         for await event in control.events {
             switch event {
             case .stop(let reason):
-                // Who asks a second time does not want to wait.
+                // A second request to stop means: do not wait.
                 wait?.cancel()
                 if isStopping { continue }
                 isStopping = true

@@ -98,7 +98,7 @@ extension BrokerConnection {
         _ completion: @escaping (Result<Response, KafkaClientError>) -> Void
     ) {
         let version = version(of: api) ?? 0
-        // Who accepts connections and says nothing is no better than who accepts none.
+        // A broker that says nothing is no better than one that refuses connections.
         send(api, version: version, timeout: options.connectTimeout) { writer, version in
             request.write(to: &writer, version: version)
         } completion: { [self] result in

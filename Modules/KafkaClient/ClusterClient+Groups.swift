@@ -172,7 +172,7 @@ extension ClusterClient {
                 (answer: OffsetFetchResponse) in answer.groups.first?.errorCode ?? answer.errorCode
             }.0
         } catch {
-            // Who asks for all groups, as a backup does, has to learn which one it was.
+            // A caller that asks for all groups, as a backup does, must learn which one it was.
             guard case .refused(.groupAuthorizationFailed, nil) = error else { throw error }
             let message = "this user may not describe group '\(name)'"
             throw .refused(.groupAuthorizationFailed, message: message)
@@ -402,7 +402,7 @@ extension ClusterDescription {
         if let offsets = topics.first(where: { $0.name == "__consumer_offsets" }) {
             return lacksLeader(offsets)
         }
-        // Who may not see which brokers coordinate has to go by the other topics.
+        // A user who may not see which brokers coordinate has to go by the other topics.
         return brokers.contains { !answered.contains($0.id) } || topics.contains(where: lacksLeader)
     }
 }

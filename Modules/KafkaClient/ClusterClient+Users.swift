@@ -76,7 +76,7 @@ extension ClusterClient {
         if let error = try await alterUsers(request).first?.error { throw error }
     }
 
-    /// Takes the passwords of users away; who has none is a user no longer.
+    /// Takes the passwords of users away; a user without any password is deleted.
     public func delete(
         users: [UserDescription]
     ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError?)] {

@@ -417,7 +417,7 @@ final class PartitionQueue {
                 }
                 pump()
             case .failure(let error):
-                // Who may write to no topic gets no identity, however often it asks.
+                // A client that may write to no topic gets no identity, however often it asks.
                 if case .refused(.clusterAuthorizationFailed, _) = error {
                     refuseWaiting(error)
                 } else {

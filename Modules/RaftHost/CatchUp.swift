@@ -12,7 +12,7 @@ struct ColdRead {
 
 /// The reads for replicas that lag far behind, oldest first, and how many bytes they may take.
 ///
-/// Throttled is the reading: what was not read is not sent, and fills no queue. Each shard has its
+/// The budget limits reading: what was not read is not sent, and fills no queue. Each shard has its
 /// share of the budget, and gets what the others have not needed.
 /// - Invariant: the balance never exceeds what comes with one tick for all shards.
 struct CatchUpQueue {

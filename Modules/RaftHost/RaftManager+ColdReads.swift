@@ -44,7 +44,7 @@ extension RaftManager {
     private func readForCatchUps() {
         var place = 0
         while catchUps.hasBalance, readNext(from: &place) {}
-        // Who waits in spite of a balance has a full lane.
+        // If budget is left and a read still waits, its lane is full.
         catchUps.isBlocked = catchUps.hasBalance
     }
 

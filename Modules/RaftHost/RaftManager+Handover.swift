@@ -6,7 +6,7 @@ import RaftLog
 /// What somebody has asked a leader here for: to hand over once the successor keeps up.
 struct Handover {
     let successor: NodeID
-    /// The log's end when it was asked for: who gets there in time is not far behind.
+    /// The log's end at the request: a successor that gets there in time is not far behind.
     let mark: LogIndex
     /// The tick after which it is too late.
     let last: UInt64
@@ -54,8 +54,8 @@ extension RaftManager {
     /// all of them. If none keeps up, it is the most advanced one.
     func evenSuccessor(of replica: Replica, _ counts: inout [Int32: Int]) -> NodeID? {
         guard let mostAdvanced = successor(of: replica, among: replica.voters) else { return nil }
-        // Who lacks entries that are still in memory gets them before it takes over. It would be
-        // unfair to ask for more: of two followers, one is always a little slower.
+        // A follower that lacks entries that are still in memory gets them before it takes over. It
+        // would be unfair to ask for more: of two followers, one is always a little slower.
         let followers = replica.voters.filter { node in
             node != replica.nodeID && couldLead(node, replica, from: 0)
                 && !replica.isFarBehind(node)

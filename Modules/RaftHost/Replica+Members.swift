@@ -11,9 +11,9 @@ import RaftLog
 /// Founders know the first members from their start. Whoever joins knows none: every change
 /// carries the members before it, and the first one that a replica applies tells it the rest.
 ///
-/// A joint configuration is left by a leader that stays a member. Who goes hands over first: were
-/// it to step down after its own removal, its vote could still be needed by replicas that do not
-/// know of the removal yet, and its longer log would refuse them for ever.
+/// A joint configuration is left by a leader that stays a member. A leader that is removed hands
+/// over first. If it stepped down after its own removal, its vote could still be needed by replicas
+/// that do not know of the removal yet, and its longer log would refuse them for ever.
 extension Replica {
     /// The replicas of the group, this one included, in order: voters, leaving voters, learners.
     public var members: [NodeID] {

@@ -332,7 +332,7 @@ final class Cleaning: @unchecked Sendable {
         case .smaller(let left, let time):
             base.add(left, row, maxTimestamp: time, isLearnt: isLearnt)
         case .nothing where row.nextOffset == place.nextOffset:
-            // Who reads up to the end must get there.
+            // The last batch stays, without records, so that readers reach the end.
             let empty = BaseWriter.emptied(bytes)
             base.add(empty, row, maxTimestamp: -1, isLearnt: isLearnt)
         case .nothing: break

@@ -96,7 +96,7 @@ public final class DiskWorkUnderWay: Sendable {
 
 /// Notices who reads a log in order, and has the disk read on for them.
 ///
-/// Who begins where one of the last reads has ended is expected to go on behind this one: so as
+/// A reader that begins where one of the last reads has ended will probably read on. So as
 /// much again is brought into memory, while the answer is on its way.
 ///
 /// - Thread: any.

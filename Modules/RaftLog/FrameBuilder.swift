@@ -122,7 +122,8 @@ final class FrameBuilder {
 
     /// Says where groups stood after the frame before this one, if there is room for all of it.
     ///
-    /// Half of it would be worse than nothing: who is not named there has lost nothing.
+    /// Half of it would be worse than nothing: recovery believes that a group which is not named
+    /// there has lost nothing.
     func add(_ groups: [RepeatedGroup], bytesMax: Int) {
         for group in groups {
             for record in group.controls { repeated(record, group.store.state.identity.group) }

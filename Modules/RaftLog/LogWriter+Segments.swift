@@ -114,7 +114,7 @@ struct WaitingGroups {
 extension LogWriter {
     /// Does something with the segments, which nobody else touches meanwhile.
     ///
-    /// Every entry that is durable by now waits in its group's store then. Who calls this waits no
+    /// Every entry that is durable by now waits in its group's store then. The caller waits no
     /// longer than for a piece of one group to be written. It must not be called by somebody who
     /// holds the segments already, nor may `body` call completions.
     func withSegments<Value, Failure: Error>(

@@ -216,7 +216,7 @@ extension AccessRights.Entries {
 extension AccessRule {
     /// What the rule allows or denies.
     ///
-    /// Who may use a thing may see it; who may not use it may see it all the same.
+    /// A rule that allows using a thing also allows seeing it; a rule that denies does not hide it.
     fileprivate var operations: AccessOperations {
         switch (operation, permission) {
         case (.all, _): .everything

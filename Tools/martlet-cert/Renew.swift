@@ -50,7 +50,7 @@ struct Renew: ToolCommand {
             let former = try [store.clients, store.peers].map {
                 ($0, try $0.issued(to: candidate))
             }
-            // Who has nothing that is not revoked gets a new one only by name.
+            // If all its certificates are revoked, it gets a new one only when it is named.
             guard !name.isEmpty || former.contains(where: { !$0.1.isEmpty }) else { return }
             if let within {
                 let end = Terminal.wallClockMilliseconds / 1_000 + Int64(within) * 86_400

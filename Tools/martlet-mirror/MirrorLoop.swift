@@ -369,7 +369,7 @@ struct MirrorLoop {
         _ found: MirroredTopics.Found
     ) async throws {
         let all = session.progress
-        // Told first: who goes on behind this note does not meet the same gaps.
+        // The gaps are reported first: a run that begins behind this note does not meet them again.
         tombstones.add(all)
         try await tombstones.tell(asking: source)
         var records: [OutgoingRecord] = []

@@ -23,7 +23,7 @@ struct Look: Sendable {
         let top = shown.compactMap(\.self).max() ?? 0
         let chart = shown.map { value -> Character in
             guard let value, value >= 0, top.isFinite else { return " " }
-            // Only nothing is the lowest mark.
+            // Only the value 0 gets the lowest mark.
             return marks[value == 0 ? 0 : min(7, max(1, Int((value / top * 7).rounded())))]
         }
         return String(repeating: " ", count: max(0, width - chart.count)) + String(chart)

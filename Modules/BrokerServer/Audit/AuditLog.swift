@@ -5,8 +5,9 @@ import Systemd
 
 /// Says in the journal which clients were refused, for the audit.
 ///
-/// No log level hides these lines, and other lines do not take their place. Who is refused again
-/// and again is told of a few times a minute, and then counted; the log pipeline does both.
+/// No log level hides these lines, and other lines do not take their place. A client that is
+/// refused again and again is logged a few times a minute, and then counted; the log pipeline does
+/// both.
 ///
 /// - Thread: any.
 public struct AuditLog: Sendable {

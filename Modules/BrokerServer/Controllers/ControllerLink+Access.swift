@@ -102,7 +102,7 @@ public final class LinkAccess: ControllerAccess {
         }
     }
 
-    /// Asks all controllers; who comes while they are being asked gets the same answers.
+    /// Asks all controllers; a caller that comes meanwhile gets the same answers.
     public func askForCertificates(completion: @escaping ([ControllerCertificates]) -> Void) {
         eventLoop.preconditionInEventLoop()
         guard certificateAskers.count < Self.askingMax else { return completion([]) }

@@ -45,7 +45,7 @@ extension ClassicGroup {
         if !timeouts.contains(request.sessionTimeout) { return .invalidSessionTimeout }
         // Many protocols would cost much time: each is compared with those of all members.
         if request.protocols.count > settings.protocolsMax { return .inconsistentGroupProtocol }
-        // It stays when the members have left, and the room for groups does not count it.
+        // The type stays when the members have left, and the room for groups does not count it.
         if request.protocolType.utf8.count > 255 { return .invalidRequest }
         // The group's record would cut longer ones off.
         let names = [request.instanceID ?? ""] + request.protocols.map(\.name)

@@ -15,7 +15,7 @@ extension ConsumerGroupCoordinator {
             response.errorCode = joined.error.code
             response.generationId = joined.generation
             response.protocolType = joined.protocolType
-            // Only since version 7 may the name be missing.
+            // The name may be missing only from version 7 on.
             response.protocolName = joined.protocolName ?? (version < 7 ? "" : nil)
             response.leader = joined.leader
             response.skipAssignment = joined.skipsAssignment

@@ -58,7 +58,7 @@ enum DelayHandlers {
         typealias Response = DecideDelayedMessagesResponse
         let body = try DecideDelayedMessagesRequest(reading: &reader, version: request.version)
         let action = Action(rawValue: body.action)
-        // Who may write can decide by a header, too.
+        // A client that may write can decide by a header, too.
         guard request.allows(action == .cancel ? .delete : .write, .topic(body.topicName)) else {
             return request.refuse(.topicAuthorizationFailed, as: Response.self)
         }

@@ -202,7 +202,7 @@ extension DueMessageWriter {
         if rules.usesAppendTime { builder.attributes = .logAppendTime }
         for one in found {
             let record = one.record
-            // Who copies the message to another topic must not have it delayed again.
+            // If a client copies the message to another topic, it must not be delayed again.
             var headers = record.headers.filter {
                 !$0.isRequest && !$0.isNamed(MartletHeader.dueAt)
             }

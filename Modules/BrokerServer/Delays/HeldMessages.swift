@@ -216,8 +216,8 @@ extension HeldMessages {
 
     /// The messages that entries up to this one have added, as they are now.
     ///
-    /// It stands in for a lost state at that entry: who applies the later entries to it ends with
-    /// the same messages as this replica.
+    /// It stands in for a lost state at that entry: a replica that applies the later entries to it
+    /// ends with the same messages as this one.
     func added(through index: LogIndex) -> HeldMessages {
         var older = HeldMessages()
         messages.visit { message in

@@ -17,7 +17,7 @@ enum PreferredElection {
         let successor: NodeID
     }
 
-    /// Who has not taken over by then will not: leaders hand over within a second or two.
+    /// A longer wait would not help: leaders hand over within a second or two.
     private static let electionMax = TimeAmount.seconds(5)
 
     /// Asks the leaders, and answers when the preferred ones lead or the time is over.

@@ -258,7 +258,7 @@ private struct LoginAttempt {
             response.errorMessage = "Authentication failed: \(told)"
             request.answer { response.write(to: &$0, version: request.version) }
             request.connection.close(failure)
-            // Who does not wait for the answer stands in the journal all the same.
+            // The failure is logged even if the client has not waited for the answer.
             if hasLeft { broker.tellClosed(request.connection.peer, failure) }
         }
     }

@@ -5,8 +5,8 @@ import RaftLog
 
 /// ScrubTopic, Martlet's own: verifies what this broker has of a topic on disk.
 ///
-/// Who may change the topic may ask: one log at a time is read, with pauses for everybody else,
-/// however often somebody asks.
+/// Any user who may alter the topic may begin it. One log at a time is read, with pauses for
+/// everybody else, however often somebody asks.
 enum ScrubTopicHandler {
     static func handle(
         _ broker: Broker,

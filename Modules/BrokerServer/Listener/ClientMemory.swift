@@ -114,8 +114,9 @@ final class ClientMemory {
     /// What all clients may hold when an answer to a connection begins on another event loop, where
     /// others may have begun meanwhile.
     ///
-    /// Who may answer although there is less has waited for that, and may use the whole budget. It
-    /// needs a limit, too: while the other event loop is late, each tick favors one more client.
+    /// A connection that may answer although there is less has waited for that, and may use the
+    /// whole budget. It needs a limit, too: while the other event loop is late, each tick favors
+    /// one more client.
     func heldMax(of connection: KafkaConnection) -> Int {
         let left = rest(for: connection) - answerMin
         return left >= 0 ? held + left : budget

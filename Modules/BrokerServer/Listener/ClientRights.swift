@@ -89,7 +89,7 @@ extension KafkaRequest {
         return ![.apiVersions, .saslHandshake, .saslAuthenticate, .metadata].contains(api)
     }
 
-    /// Whether the client may do something; who may not is counted, and the audit hears of it.
+    /// Whether the client may do something; a denial is counted, and the audit hears of it.
     func allows(
         _ operation: AccessOperation,
         _ resource: @autoclosure () -> AccessResource
@@ -102,8 +102,8 @@ extension KafkaRequest {
         return false
     }
 
-    /// Whether the client may number its records so that none is written twice: who may write to
-    /// any topic may.
+    /// Whether the client may number its records so that none is written twice: one that may write
+    /// to any topic may.
     var allowsIdempotence: Bool {
         let access = access
         guard let rights = access.rights,

@@ -21,7 +21,7 @@ struct ConnectionQuota {
     var isMuted: Bool { mutedUntil != nil }
 }
 
-// Quotas: who is over one is answered at once, told how long to wait, and not read meanwhile.
+// A client over its quota is answered at once, told how long to wait, and not read meanwhile.
 extension KafkaConnection {
     /// The longest wait for the time that requests took, as in Kafka.
     private static let timeWaitMax = TimeAmount.seconds(1)

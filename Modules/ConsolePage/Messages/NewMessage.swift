@@ -59,7 +59,7 @@ struct NewMessage: Decodable {
         await producer.close()
         guard let report = outcome.report.withLock({ $0 }) else { throw KafkaClientError.closed }
         if let error = report.error {
-            // Who may write to no topic is refused earlier, when the producer asks for its id.
+            // A user who may write to no topic is refused earlier, when the producer wants its id.
             if case .refused(.clusterAuthorizationFailed, _) = error {
                 throw PageFailure(403, "this needs the right to write to topic '\(topic)'")
             }

@@ -70,7 +70,7 @@ public func connectToSpecificBroker(
 
 /// Connects for a request, with TLS if the options say so.
 ///
-/// While TLS is optional, a daemon that does not come to speak it is called again without.
+/// While TLS is optional, a daemon with which it fails is called again without TLS.
 func connect(
     to target: InterBrokerTarget,
     for type: InterBrokerRequestType,

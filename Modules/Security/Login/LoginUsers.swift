@@ -4,9 +4,9 @@ public import Model
 
 /// The users as logins see them: there seems to be one for every name.
 ///
-/// Who asks for a user that does not exist is answered as if it did: with the same salt each time,
-/// on every broker, and with as many iterations as most users have. Only the password is never
-/// right.
+/// A client that asks for a user that does not exist is answered as if it did: with the same salt
+/// each time, on every broker, and with as many iterations as most users have. Only the password is
+/// never right.
 public struct LoginUsers: Sendable {
     private let users: [User]
     private let secret: [UInt8]

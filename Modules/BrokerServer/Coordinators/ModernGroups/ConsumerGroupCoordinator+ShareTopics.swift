@@ -116,7 +116,7 @@ extension OffsetsPartition {
         let added = adding.compactMap { context.topics.groupTopic($0) }
         live.group.changeShareTopics(adding: added, removing: Set(removing), context)
         if !added.isEmpty {
-            // Who sets the offsets of a group wants to use it: it is not abandoned.
+            // Somebody sets the offsets of this group, so it is not abandoned.
             live.group.stamp.timestamp = context.now.unixMilliseconds
             live.group.records.append(.stamp(live.group.stamp))
         }
