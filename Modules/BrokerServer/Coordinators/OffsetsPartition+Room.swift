@@ -170,7 +170,12 @@ extension ModernGroup {
         let topics = patterns.values.reduce(shareTopics.count) {
             $0 + ($1.matches?.topics.count ?? 0)
         }
-        var count = topics * GroupRoom.topicBytes + targetCount * GroupRoom.targetBytes
+        // A member may keep partitions for long after its target has lost them.
+        var held = 0
+        for member in members.values {
+            held += member.assignment.assigned.count + member.assignment.revoking.count
+        }
+        var count = topics * GroupRoom.topicBytes + max(targetCount, held) * GroupRoom.targetBytes
         count += members.count * GroupRoom.memberNameBytes(of: id)
         for (id, member) in members { count += id.utf8.count + member.subscription.byteCount }
         return count

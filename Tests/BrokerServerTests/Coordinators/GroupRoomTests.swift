@@ -210,6 +210,21 @@ import Testing
         #expect((20...4_000 / 2 / GroupRoom.topicBytes).contains(count))
     }
 
+    @Test func `partitions that members do not give back take room`() {
+        let driver = ModernGroupDriver(partitions: 1_000) { $0.partitionBytesMax = Self.limit }
+        var held = 0
+        for number in 0..<20 {
+            let id = "g\(number)"
+            driver.table.heartbeat(id, .consumer, ModernGroupDriver.joining("a")) { _ in }
+            guard let member = driver.table.modern[id]?.group.members["a"] else { continue }
+            held += member.assignment.assigned.count
+            let beat = MemberHeartbeat(memberID: "a", epoch: member.assignment.epoch, topics: [])
+            driver.table.heartbeat(id, .consumer, beat) { _ in }
+            driver.wait(milliseconds: 1_000)
+        }
+        #expect((1_000...6_000).contains(held))
+    }
+
     @Test func `the topics that patterns match take room`() {
         let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
         for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }
