@@ -152,7 +152,14 @@ extension StoredGroups.Group {
 
     /// What the members in the record of a classic group take.
     fileprivate var imageBytes: Int {
-        (image?.members ?? []).reduce(0) { $0 + $1.subscription.count + $1.assignment.count }
+        guard let image else { return 0 }
+        var count = image.protocolName?.utf8.count ?? 0
+        for member in image.members {
+            count += member.subscription.count + member.assignment.count
+            count += member.id.utf8.count + member.clientID.utf8.count
+            count += member.instanceID?.utf8.count ?? 0
+        }
+        return count
     }
 }
 

@@ -225,6 +225,16 @@ import Testing
         #expect((1_000...6_000).contains(held))
     }
 
+    @Test func `the names in the record of a classic group take room`() throws {
+        let driver = ModernGroupDriver()
+        var request = driver.joinRequest("")
+        (request.clientID, request.instanceID) = (note, note)
+        let joined = try #require(driver.join(request))
+        #expect(driver.sync(joined) != nil)
+        let largest = try #require(driver.table.largestGroups(1).first)
+        #expect(largest.bytes > 8_000)
+    }
+
     @Test func `the topics that patterns match take room`() {
         let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
         for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }
