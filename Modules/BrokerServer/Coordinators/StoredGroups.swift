@@ -128,6 +128,7 @@ struct StoredGroups: Equatable, Sendable {
                 }
                 if groups[id]?.pending[place]?.isEmpty == true { groups[id]?.pending[place] = nil }
             }
+            groups[id]?.pending.shrinkIfSparse()
             dropIfEmpty(id)
         }
     }
@@ -153,6 +154,8 @@ struct StoredGroups: Equatable, Sendable {
             groups[id]?.offsetCount -= 1
             if old.topic == nil { groups[id]?.unstampedCount -= 1 }
             if groups[id]?.offsets[topic]?.isEmpty == true { groups[id]?.offsets[topic] = nil }
+            groups[id]?.offsets[topic]?.shrinkIfSparse()
+            groups[id]?.offsets.shrinkIfSparse()
         }
         dropIfEmpty(id)
     }
@@ -170,6 +173,7 @@ struct StoredGroups: Equatable, Sendable {
             if transactions[producer]?.isEmpty == true { transactions[producer] = nil }
         }
         if groups[id]?.pending[place]?.isEmpty == true { groups[id]?.pending[place] = nil }
+        groups[id]?.pending.shrinkIfSparse()
     }
 
     /// The offset that a group has committed for a partition.

@@ -235,6 +235,20 @@ import Testing
         #expect(largest.bytes > 8_000)
     }
 
+    @Test func `a group keeps no memory for topics and offsets that have gone`() throws {
+        let driver = ModernGroupDriver(partitions: 1_000)
+        let names = (0..<1_000).map { "t\($0)" }
+        try driver.answer(ModernGroupDriver.joining("a", topics: names))
+        try driver.answer(MemberHeartbeat(memberID: "a", epoch: -1))
+        let group = try #require(driver.group)
+        #expect(group.namedTopics.capacity <= 16)
+        #expect(driver.commit(driver.topics.partitions("t"), by: "", epoch: -1) == nil)
+        let places = (Int32(1)..<1_000).map { StoredGroups.Place(topic: "t", partition: $0) }
+        driver.table.deleteOffsets("g", places) { _ in }
+        let offsets = try #require(driver.table.store.groups["g"]?.offsets["t"])
+        #expect(offsets.count == 1 && offsets.capacity <= 16)
+    }
+
     @Test func `the topics that patterns match take room`() {
         let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
         for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }

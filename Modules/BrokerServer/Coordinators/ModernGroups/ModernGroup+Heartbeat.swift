@@ -185,6 +185,7 @@ extension ModernGroup {
         let surplus = next.assigned.filter { !member.target.contains($0.key) }
         if mayRead(surplus), !member.isClassic, isTooEarlyToHandOver(context.now) { return next }
         for partition in surplus.keys { next.assigned[partition] = nil }
+        next.assigned.shrinkIfSparse()
         guard !mayRead(surplus) else {
             next.revoking = surplus
             return next

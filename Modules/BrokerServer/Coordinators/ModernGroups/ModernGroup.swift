@@ -311,6 +311,7 @@ extension Dictionary where Value == Int {
     fileprivate mutating func count(_ key: Key, _ step: Int) {
         let sum = self[key, default: 0] + step
         self[key] = sum == 0 ? nil : sum
+        shrinkIfSparse()
     }
 }
 

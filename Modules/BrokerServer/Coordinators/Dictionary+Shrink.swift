@@ -1,0 +1,11 @@
+extension Dictionary {
+    /// Gives memory back if most entries have gone, which a dictionary never does by itself.
+    ///
+    /// The room of groups counts entries, so their tables must not be much larger than those.
+    mutating func shrinkIfSparse() {
+        guard capacity > 16, count * 4 < capacity else { return }
+        var smaller = Self(minimumCapacity: count)
+        for (key, value) in self { smaller[key] = value }
+        self = smaller
+    }
+}
