@@ -253,6 +253,12 @@ extension OffsetsPartition {
         return name + Self.growth(from: old?.byteCount, to: new.byteCount)
     }
 
+    /// By how much a classic group grows if `group` takes its place; 0 if there is no such group.
+    func growth(byConversionTo group: ModernGroup) -> Int {
+        guard let classic = groups[group.id] else { return 0 }
+        return max(0, Self.growth(from: classic.liveBytes, to: group.liveBytes))
+    }
+
     /// By how much new targets make a group grow: a short name may stand for many partitions.
     func growth(of group: ModernGroup, by task: AssignmentTask) -> Int {
         let targets = Self.growth(

@@ -249,6 +249,16 @@ import Testing
         #expect(offsets.count == 1 && offsets.capacity <= 16)
     }
 
+    @Test(arguments: [(100, true), (5_000, false)])
+    func `a classic group is converted only if it fits afterwards`(count: Int, fits: Bool) throws {
+        let driver = ModernGroupDriver { $0.partitionBytesMax = Self.limit }
+        let joined = try #require(driver.join(driver.joinRequest("")))
+        let partitions = driver.topics.partitions("t", Array(0..<Int32(count)))
+        #expect(driver.sync(joined, gives: partitions) != nil)
+        #expect(driver.error(ModernGroupDriver.joining("a")) == (fits ? nil : .groupMaxSizeReached))
+        #expect((driver.table.groups["g"] == nil) == fits)
+    }
+
     @Test func `the topics that patterns match take room`() {
         let driver = ModernGroupDriver { $0.partitionBytesMax = 10_000 }
         for number in 0..<100 { driver.world.topics.set("t\(number)", partitions: 1) }

@@ -59,7 +59,8 @@ extension OffsetsPartition {
         do throws(GroupRefusal) {
             let live = try group(id, kind, for: beat, context)
             guard live.group.kind == kind else { throw Self.otherKind(id, kind) }
-            guard takeRoom(growth(of: id, by: beat), of: .members, for: id) else {
+            let needed = growth(of: id, by: beat) + growth(byConversionTo: live.group)
+            guard takeRoom(needed, of: .members, for: id) else {
                 throw GroupRefusal(.groupMaxSizeReached, "The coordinator's groups hold too much.")
             }
             try live.group.admit(beat, context)
