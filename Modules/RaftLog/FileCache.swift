@@ -40,6 +40,14 @@ final class FileCache: Sendable {
         withExtendedLifetime(forgotten) {}
     }
 
+    /// Lets go of one file, and closes it outside the lock.
+    func forget(key: Key) {
+        let forgotten = state.withLock { state -> (any OpenFile)? in
+            state.files.removeValue(forKey: key)?.file
+        }
+        withExtendedLifetime(forgotten) {}
+    }
+
     /// The open file of a segment.
     ///
     /// The key is the segment and not the path: a file that was removed and made again under its

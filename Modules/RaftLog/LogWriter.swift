@@ -213,6 +213,7 @@ final class LogWriter: @unchecked Sendable {
         fileSystem = recovered.fileSystem
         segments = recovered.segments
         segments.context.keepsInMemory = false
+        segments.context.cache = cache
         registry = Mutex(recovered.stores)
         checkpointSequence = recovered.checkpointSequence
         nextFile = recovered.nextFile

@@ -375,7 +375,11 @@ final class Segment {
             let path = SegmentPath.of(directory, first, ending)
             let file = try context.files.open(path, .create)
             let bytes = try file.size()
-            if bytes == 0 { hasNewFiles = true }
+            if bytes == 0 {
+                hasNewFiles = true
+                // Readers may still hold a file of this name that somebody has removed.
+                context.cache?.forget(key: FileCache.Key(segment: id, ending: ending))
+            }
             slot = Reserved(file: file, bytes: bytes)
         }
         guard var reserved = slot else { preconditionFailure("just opened") }
@@ -412,6 +416,8 @@ final class SegmentContext {
     var keepsInMemory = false
     /// Whether clients may soon read the batches from this replica.
     var hasReaders = true
+    /// The files that readers have open; nil while nobody reads these segments.
+    var cache: FileCache?
 
     init(files: any FileStore, options: RaftLogOptions, header: SegmentHeader) {
         self.files = files

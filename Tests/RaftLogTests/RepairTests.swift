@@ -60,6 +60,18 @@ import Testing
         #expect(harness.failure.value == nil)
     }
 
+    @Test func `readers find new batches after their open file was removed`() throws {
+        let (harness, _) = try started()
+        try harness.close()
+        let again = try Harness(harness.files)
+        again.run()
+        let log = try #require(again.groups[1001])
+        #expect(findDamage(again, at: 2) == nil)
+        try again.files.remove(try path(".log", again))
+        try again.append(log, term: 1, [makeBatch(seed: 11)])
+        #expect(findDamage(again, at: 11) == nil)
+    }
+
     /// The rows of a repair replace those in memory, which may be ahead of the segments.
     @Test func `a run is taken only if the log still has its terms`() throws {
         let (harness, entries) = try started()
