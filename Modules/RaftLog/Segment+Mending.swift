@@ -15,6 +15,9 @@ extension Segment {
         _ context: SegmentContext
     ) throws(DiskError) -> [EntryRow] {
         defer { if !isDirty { closeFiles() } }
+        // Somebody may have removed an open file: what is written to it then is lost.
+        for file in openFiles { try file.sync() }
+        closeFiles()
         var rows: [EntryRow] = []
         for entry in entries {
             precondition(entry.row.index >= first && entry.row.index <= last, "another segment's")

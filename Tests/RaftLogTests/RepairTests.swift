@@ -72,6 +72,15 @@ import Testing
         #expect(findDamage(again, at: 11) == nil)
     }
 
+    @Test func `a repair makes a file again that was removed while it was written to`() throws {
+        let (harness, entries) = try started()
+        let name = try path(".log", harness)
+        let batches = try #require(harness.files.contents(of: name)).prefix(900)
+        try harness.files.remove(name)
+        for entry in entries.dropFirst() { #expect(repair(harness, [entry]) == [entry.index]) }
+        #expect(harness.files.contents(of: name)?.prefix(900) == batches)
+    }
+
     /// The rows of a repair replace those in memory, which may be ahead of the segments.
     @Test func `a run is taken only if the log still has its terms`() throws {
         let (harness, entries) = try started()

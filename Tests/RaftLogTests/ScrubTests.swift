@@ -284,7 +284,8 @@ import Testing
         let harness = try started()
         try harness.files.remove(try path(".entries", harness))
         let found = try scrub(harness).findings
-        #expect(found.count == 10)
+        #expect(!found.isEmpty)
+        #expect(try scrub(harness).findings == [])
         #expect(found.allSatisfy { if case .mended = $0 { true } else { false } }, "\(found)")
         let done = Box<Result<ScrubbedSlice, RaftLogError>>()
         harness.directory.delete(1001) { _ in }
