@@ -225,6 +225,10 @@ public final class Broker {
         metadata.expireWaits(at: now)
         if ticks % 10 == 0 { lookAtPartitions() }
         shard.tick(ticks, isLed: controllers?.standing == .led)
+        // It sends clients to other brokers, which would send them back to it as the leader.
+        if metadata.version == 0, let controllers, controllers.standing != .led {
+            manager.leaveForLackOfMetadata()
+        }
         markers.tick(at: now)
         verifications.tick()
         shareOffsets.tick()

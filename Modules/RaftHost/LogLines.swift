@@ -95,6 +95,16 @@ enum LogLines {
         )
     }
 
+    static func leavesWithoutMetadata(_ replica: Replica, for successor: NodeID, _ logger: Logger) {
+        logger.warning(
+            """
+            Handing Raft group \(replica.id) over to \(name(successor, of: replica)): this broker \
+            has no metadata, and hears no controller leader
+            """,
+            metadata: metadata(replica)
+        )
+    }
+
     static func quorumLost(_ replica: Replica, _ logger: Logger) {
         logger.warning(
             """

@@ -1,3 +1,4 @@
+import Logging
 public import Model
 import NIOCore
 import Raft
@@ -133,6 +134,19 @@ extension RaftManager {
     /// Followers tell of it, too: so if the disks of all replicas hang, nothing moves in a circle.
     public func leaveHangingReads(in directory: DirectoryID) {
         eventLoop.preconditionInEventLoop()
+        leaveLeaderships(in: directory, say: LogLines.leavesUnreadableLog)
+    }
+
+    /// Keeps all leaderships away; to be called regularly while this daemon has no metadata.
+    public func leaveForLackOfMetadata() {
+        eventLoop.preconditionInEventLoop()
+        for directory in directories {
+            leaveLeaderships(in: directory.directoryID, say: LogLines.leavesWithoutMetadata)
+        }
+    }
+
+    private func leaveLeaderships(in directory: DirectoryID, say: (Replica, NodeID, Logger) -> Void)
+    {
         guard let storage = storage(directory), ticks >= storage.nextHandover else { return }
         storage.nextHandover = ticks + FailedRead.pauseTicks
         for replica in table.replicas where replica.storage === storage && !replica.isSuspect {
@@ -140,7 +154,7 @@ extension RaftManager {
             guard replica.leadership.isLeader, let successor = ableSuccessor(of: replica) else {
                 continue
             }
-            LogLines.leavesUnreadableLog(replica, for: successor, logger)
+            say(replica, successor, logger)
             transferLeadership(of: replica.id, to: successor)
         }
     }

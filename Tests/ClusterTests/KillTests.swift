@@ -109,6 +109,26 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a broker without metadata lets the others lead`() async throws {
+            try await TestCluster.run("unaware") { cluster in
+                try await cluster.create("orders", partitions: 6)
+                _ = try await cluster.partitionsInSync("orders")
+                let (first, second) = (cluster.broker(1), cluster.broker(2))
+                for server in [first] + cluster.controllers { _ = try await server.stop() }
+                try #require(unlink("\(first.dataDirectory)/metadata.journal") == 0)
+                try first.start()
+                try await first.waitUntilReady()
+                // A broker that stops hands over to the one that leads fewest.
+                _ = try await second.stop()
+                try second.start()
+                try await second.waitUntilReady()
+                try await eventually("brokers 2 and 3 lead", every: .milliseconds(200)) {
+                    let topics = try await cluster.metadata("orders", from: second).topics
+                    return topics.flatMap(\.partitions).count(where: { $0.leader > 1 }) == 6
+                }
+            }
+        }
+
         @Test func `daemons that are asked to stop do so with status 0 and lose nothing`()
             async throws
         {
