@@ -81,11 +81,19 @@ extension KafkaRequest {
     /// Who sends the request and from where, as the controllers keep it.
     var requester: Requester { Requester(principal, address: connection.peer) }
 
-    /// Whether the request would be denied because this broker has no metadata, and so no rules.
+    /// Whether the request needs rules, users or settings, and this broker has no metadata.
     ///
     /// Clients give up after a denial, but they try again when their connection is closed.
     var needsMissingRules: Bool {
-        guard connection.broker.metadata.version == 0, access.isLimited else { return false }
+        guard connection.broker.metadata.version == 0 else { return false }
+        guard access.isLimited else {
+            // These would answer that there are none.
+            let listings: [ApiKey] = [
+                .describeAcls, .describeUserScramCredentials, .describeClientQuotas,
+                .describeConfigs,
+            ]
+            return listings.contains(api)
+        }
         return ![.apiVersions, .saslHandshake, .saslAuthenticate, .metadata].contains(api)
     }
 

@@ -175,6 +175,15 @@ struct LoginTests {
         try await broker.stop()
     }
 
+    @Test func `a broker without metadata does not say that there are no rules`() async throws {
+        let broker = try await TestBroker.start(answers: false)
+        let client = try await broker.client()
+        try await client.push(TestClient.frame(.describeAcls, 1, DescribeAclsRequest()))
+        try await client.waitForClose()
+        #expect(broker.log.texts.contains { $0.contains("has to ask another") })
+        try await broker.stop()
+    }
+
     @Test func `nothing else is answered before the login, and little is read`() async throws {
         let scene = try await LoginScene.start([.scramSHA256])
         let client = try await scene.client()
