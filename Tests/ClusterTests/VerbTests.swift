@@ -144,6 +144,9 @@ extension ClusterTests {
                     Issue.record("the cluster does not use level 7")
                 }
                 _ = try await run("topic", "create", "orders")
+                let typo = "--config=retention.ms=x"
+                let refused = try await run("topic", "alter", "orders", "--partitions", "3", typo)
+                #expect(!refused.isSuccess && refused.output.isEmpty, "\(refused.report)")
                 let grown = try await run("topic", "alter", "orders", "--partitions", "3")
                 #expect(grown.output == "topic 'orders' has 3 partitions\n", "\(grown.report)")
                 let last = try await run("produce", "orders", "--partition", "2", input: "x\n")
