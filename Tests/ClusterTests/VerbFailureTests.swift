@@ -81,6 +81,7 @@ extension ClusterTests {
             try await eventually("the last record is there") {
                 try await cluster.succeed("consume", "unasked -e --from -1") == "last\n"
             }
+            #expect(try await cluster.succeed("consume", "unasked -e --from -0") == "")
         }
 
         /// A share group has the name of a group of the backup.

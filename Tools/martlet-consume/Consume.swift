@@ -179,7 +179,7 @@ struct StartArgument: ExpressibleByArgument, CustomStringConvertible {
             if let time = TimeText.milliseconds(argument, now: now) {
                 place = .position(.timestamp(time))
             } else if let number = Int64(argument) {
-                place = number < 0 ? .last(number) : .position(.offset(number))
+                place = argument.hasPrefix("-") ? .last(number) : .position(.offset(number))
             } else {
                 return nil
             }
