@@ -60,6 +60,8 @@ public struct ClusterHealth: Equatable, Sendable {
     /// Whether the daemon belongs to a cluster; a new one does when the controllers have registered
     /// it.
     public var isMember = true
+    /// Whether a broker has lost its copy of the metadata, and hears no controller leader.
+    public var lacksMetadata = false
     /// What is known of the controllers.
     public var controllers = Controllers.led
     /// How many controllers are away while another one leads.
@@ -129,7 +131,7 @@ extension ClusterHealth {
     public var isServing: Bool {
         if case .refusing = controllers { return false }
         return isMember && withoutLeader == 0 && withoutRoom == 0 && disk != .full
-            && !hasHangingDisk
+            && !hasHangingDisk && !lacksMetadata
     }
 
     /// Whether topics can be created and other metadata can be changed.
@@ -153,6 +155,7 @@ extension ClusterHealth {
     public var remarks: [String] {
         var remarks: [String] = []
         if !isMember { remarks.append("belongs to no cluster yet") }
+        if lacksMetadata { remarks.append("has no metadata: clients must ask other brokers") }
         switch controllers {
         case .led: break
         case .leaderless: remarks.append("no controller leads")

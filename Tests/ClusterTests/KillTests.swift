@@ -126,6 +126,7 @@ extension ClusterTests {
                     let topics = try await cluster.metadata("orders", from: second).topics
                     return topics.flatMap(\.partitions).count(where: { $0.leader > 1 }) == 6
                 }
+                try await first.untilHealth("503", "has no metadata")
             }
         }
 

@@ -100,6 +100,7 @@ final class HealthMonitor {
         var health = ClusterHealth()
         health.isMember = isMember
         health.controllers = controllers?.standing ?? .led
+        health.lacksMetadata = isMember && metadata.version == 0 && health.controllers != .led
         health.disk =
             switch shard.manager.diskState {
             case .ample: .roomy
