@@ -144,6 +144,8 @@ extension ClusterTests {
                     Issue.record("the cluster does not use level 7")
                 }
                 _ = try await run("topic", "create", "orders")
+                let quiet = try await run("cluster", "config", "--reset=log.retention.ms", "--json")
+                #expect(quiet.isSuccess && quiet.output.isEmpty, "\(quiet.report)")
                 let typo = "--config=retention.ms=x"
                 let refused = try await run("topic", "alter", "orders", "--partitions", "3", typo)
                 #expect(!refused.isSuccess && refused.output.isEmpty, "\(refused.report)")

@@ -178,4 +178,9 @@ public struct OutputOptions: ParsableArguments {
 
     /// The same for verbs that ask no cluster.
     public var isJSON: Bool { json || Terminal.environment("MARTLET_OUTPUT") == "json" }
+
+    /// Says that a change was made; with `--json` on standard error, since the text is not JSON.
+    public func confirm(_ text: String) {
+        if json { Terminal.say(text) } else { print(text) }
+    }
 }

@@ -63,7 +63,9 @@ struct Config: ToolCommand {
                     reset: reset,
                     validateOnly: dryRun
                 )
-                return print("the settings of all brokers \(dryRun ? "could be" : "are") changed")
+                return output.confirm(
+                    "the settings of all brokers \(dryRun ? "could be" : "are") changed"
+                )
             }
             if let broker {
                 let known = try await client.describe(topics: []).brokers.map(\.id)

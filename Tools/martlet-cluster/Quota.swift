@@ -96,7 +96,7 @@ struct Quota: ToolCommand {
                     reset: reset,
                     validateOnly: dryRun
                 )
-                return print("the quota \(dryRun ? "could be" : "is") changed")
+                return output.confirm("the quota \(dryRun ? "could be" : "is") changed")
             }
             let quotas = try await client.quotas()
             if output.isJSON(cluster) {

@@ -58,7 +58,7 @@ struct Config: ToolCommand {
                 let set = settings.map { (name: $0.name, value: $0.value) }
                 try await client.alter(group: name, set: set, reset: reset)
                 let count = Words.count(set.count + reset.count, "setting")
-                return print("changed \(count) of group '\(printable(name))'")
+                return output.confirm("changed \(count) of group '\(printable(name))'")
             }
             let configs = try await client.configs(ofGroup: name)
             if output.isJSON(cluster) {
