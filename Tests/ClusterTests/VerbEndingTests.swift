@@ -52,6 +52,24 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a topic that takes nothing doubles no other dead letters`() async throws {
+            try await run("letters-closed") { cluster in
+                try await cluster.succeed("topic", "create letters closed --partitions 1")
+                try await cluster.succeed("topic", "alter closed --config min.insync.replicas=2")
+                for topic in ["a", "closed", "a"] {
+                    let headers = ["reason=x", "topic=\(topic)", "partition=0"]
+                        .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
+                    try await cluster.succeed("produce", "letters \(headers)", input: "\(topic)\n")
+                }
+                let retry = "retry letters --all"
+                let failed = try await cluster.attempt("dead-letters", "\(retry) --timeout 3")
+                #expect(!failed.isSuccess, "\(failed.report)")
+                try await cluster.succeed("topic", "alter closed --reset min.insync.replicas")
+                try await cluster.succeed("dead-letters", retry)
+                #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\na\n")
+            }
+        }
+
         @Test func `consume ends when its reader has gone, also on an idle topic`() async throws {
             try await run("consume-head") { cluster in
                 let tool = try Places.product("martlet-consume")

@@ -110,21 +110,43 @@ struct Retry: ToolCommand {
         for range in try await source.ranges(withRetried: false) {
             var leftOut: [Int64] = []
             try await source.read(range.offsets, of: range.partition) { read, next in
-                let part = read.filter(range.waits)
+                var rest = read.filter(range.waits)[...]
                 // A topic without letters gets no offsets.
-                guard !part.isEmpty else { return }
-                try await sender.send(part.filter { !isLeftOut($0) })
-                halves += part.count(where: isLeftOut)
-                leftOut += part.filter(isLeftOut).map(\.place.offset)
-                let reached = range.retried.advanced(to: next, without: leftOut).committed
-                let refused = try await source.client.commit(
-                    [PartitionName(topic, range.partition): reached],
-                    toGroup: RetriedLetters.group
-                )
-                if let error = refused.values.first { throw error }
+                guard !rest.isEmpty else { return }
+                while true {
+                    // Also before the first letter: if nothing can be noted, nothing is sent.
+                    let end = rest.first?.place.offset ?? next
+                    let reached = range.retried.advanced(to: end, without: leftOut).committed
+                    let refused = try await source.client.commit(
+                        [PartitionName(topic, range.partition): reached],
+                        toGroup: RetriedLetters.group
+                    )
+                    if let error = refused.values.first { throw error }
+                    guard !rest.isEmpty else { return }
+                    let part = try await nextPart(of: rest, for: sender)
+                    try await sender.send(part.filter { !isLeftOut($0) })
+                    leftOut += part.filter(isLeftOut).map(\.place.offset)
+                    rest = rest.dropFirst(part.count)
+                }
             }
+            halves += leftOut.count
         }
         return halves
+    }
+
+    /// The letters that are sent together next; the first one for a partition goes alone.
+    ///
+    /// That partition may take nothing, and the next run repeats all of a part that has failed.
+    private func nextPart(
+        of letters: ArraySlice<Letter>,
+        for sender: LetterSender
+    ) async throws -> [Letter] {
+        for (number, letter) in letters.enumerated() where !isLeftOut(letter) {
+            if try await sender.isFirstForPartition(letter) {
+                return Array(letters.prefix(max(1, number)))
+            }
+        }
+        return Array(letters)
     }
 }
 
@@ -147,6 +169,8 @@ private final class LetterSender {
     private var partitionCounts: [String: Int32] = [:]
     /// Topics that letters come from and that do not exist.
     private var goneTopics: Set<String> = []
+    /// The partitions that have got letters, or have refused them only for their content.
+    private var tried: Set<PartitionName> = []
 
     /// - Parameter target: nil for the topics that the letters come from.
     init(_ client: ClusterClient, to target: String?) async {
@@ -157,6 +181,14 @@ private final class LetterSender {
             if report.error != nil { failures.reports.withLock { $0.append(report) } }
         }
         (self.client, self.target, self.failures) = (client, target, failures)
+    }
+
+    /// Whether a letter would be written to a partition that was not tried yet.
+    func isFirstForPartition(_ letter: Letter) async throws -> Bool {
+        guard !letter.history.reason.hasSuffix(DeadLetter.withoutContent),
+            let place = try await partition(for: letter)
+        else { return false }
+        return !tried.contains(place)
     }
 
     /// Returns when each of them is written, or named as left out.
@@ -188,6 +220,7 @@ private final class LetterSender {
             )
         }
         let refused = try await write(records)
+        for record in records { tried.insert(record.partition) }
         // One record spoils its whole batch, so each of them is tried alone.
         for record in records where refused[record.tag] != nil {
             guard let error = try await write([record])[record.tag] else { continue }
