@@ -154,6 +154,9 @@ extension ClusterTests {
                 }
                 let list = try await Self.run(cluster, "acl", "list", "app", "--on", "orders")
                 #expect(list.output.split(separator: "\n").count == 2, "\(list.report)")
+                try await cluster.succeed("acl", "allow other --read a b")
+                let typo = try await cluster.attempt("acl", "remove other --read a bb")
+                #expect(!typo.isSuccess && typo.errors.contains("read bb"), "\(typo.report)")
                 let removed = try await Self.run(cluster, "acl", "remove", "app", "--all")
                 #expect(removed.output.split(separator: "\n").count == 3, "\(removed.report)")
                 let again = try await Self.run(cluster, "acl", "remove", "app", "--all")

@@ -124,14 +124,22 @@ struct Remove: ToolCommand {
             }
         try await cluster.withClient("martlet-acl") { client in
             let removed = try await client.removeRules(filters)
-            guard !removed.isEmpty else {
+            for rule in removed { print("removed: \(printable(rule.sentence))") }
+            var missing: [String] = []
+            for (rule, filter) in zip(rules, filters) where !removed.contains(where: filter.matches)
+            {
+                // --transactional-id also stands for this rule, which other tools need not make.
+                if rule.operation == .describe, rights.operation.isEmpty { continue }
+                missing.append("\(rule.operation.word) \(ResourceArgument(rule).text)")
+            }
+            guard !removed.isEmpty, missing.isEmpty else {
+                let names = missing.isEmpty ? "" : ": " + missing.joined(separator: ", ")
                 throw ToolFailure(
                     .refused,
-                    "there is no such rule",
+                    "there is no such rule\(names)",
                     advice: "`martlet acl list \(user.name)` shows which there are."
                 )
             }
-            for rule in removed { print("removed: \(printable(rule.sentence))") }
         }
     }
 }
