@@ -149,6 +149,8 @@ extension ClusterTests {
                 let typo = "--config=retention.ms=x"
                 let refused = try await run("topic", "alter", "orders", "--partitions", "3", typo)
                 #expect(!refused.isSuccess && refused.output.isEmpty, "\(refused.report)")
+                let both = try await run("topic", "alter", "orders", "none", "--partitions", "3")
+                #expect(!both.isSuccess && both.output.isEmpty, "\(both.report)")
                 let grown = try await run("topic", "alter", "orders", "--partitions", "3")
                 #expect(grown.output == "topic 'orders' has 3 partitions\n", "\(grown.report)")
                 let last = try await run("produce", "orders", "--partition", "2", input: "x\n")
