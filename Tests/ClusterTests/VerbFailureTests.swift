@@ -218,6 +218,8 @@ extension ClusterTests {
             #expect(run.exit == .status(1) && run.errors.contains("left out"), "\(run.report)")
             let saved = try folder.manifest().topics[0]
             #expect(!saved.hasCommits && saved.partitions.contains { $0.next == 1 })
+            let trim = try await cluster.attempt("topic", "trim half --before 1 --yes --timeout 1")
+            #expect(!trim.isSuccess && trim.output.isEmpty, "\(trim.report)")
             try await useWithoutLeader(cluster)
             try cluster.broker(2).start()
             try await cluster.broker(2).waitUntilReady()

@@ -91,7 +91,7 @@ struct Trim: ToolCommand {
         _ client: ClusterClient
     ) async throws {
         guard let offset, offset > 0 else { return }
-        let ends = try await client.offsets(of: partitions, at: .latest)
+        let ends = try await client.everyOffset(of: partitions, at: .latest)
         guard let short = partitions.first(where: { ends[$0] ?? offset < offset }) else { return }
         throw explained(.refused(.offsetOutOfRange, message: nil), partition: short.partition)
     }
