@@ -55,6 +55,13 @@ extension ClusterTests {
             try await body(Desk(folder: folder))
         }
 
+        @Test func `an init that is refused signs nothing`() async throws {
+            try await onDesk { desk in
+                let run = try await desk.cert("init", "--broker", "1=b", "--client=a", "--client=b")
+                #expect(!run.isSuccess && run.output.isEmpty, "\(run.report)")
+            }
+        }
+
         @Test func `revocations at the same time are all kept`() async throws {
             try await onDesk { desk in
                 _ = try await desk.done("init", "--broker", "1=b1", "--controller", "1=b1")

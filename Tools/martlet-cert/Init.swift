@@ -58,21 +58,21 @@ struct Init: ToolCommand {
     func perform() async throws {
         let store = try CertificateStore(options, days: validity.days, isNew: true)
         let changed = try changedMachines(store)
-        for machine in changed { try store.provide(machine) }
         var clients = client
         if SmallFiles.names(in: "\(store.folder)/clients").isEmpty,
             !clients.contains(Administrator.name)
         {
             clients.append(Administrator.name)
         }
-        let machines = Set(try store.machines().map(\.name))
+        let machines = Set(try store.machines().map(\.name)).union(changed.map(\.name))
         for name in clients {
             // Both would be revoked by one name.
             guard !machines.contains(name) else {
                 throw ToolFailure(.refused, "'\(name)' is a machine, and cannot be a client")
             }
-            try store.provide(client: name)
         }
+        for machine in changed { try store.provide(machine) }
+        for name in clients { try store.provide(client: name) }
         try store.spread()
         for machine in changed {
             let folder = store.folder(of: machine.name)
