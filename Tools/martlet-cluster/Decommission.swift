@@ -87,7 +87,10 @@ struct Decommission: ToolCommand {
             if now != said { print(now) }
             idleLooks = now == said && plan.moveCount == 0 ? idleLooks + 1 : 0
             said = now
-            guard wait else { return print("the controllers go on by themselves") }
+            guard wait else {
+                if plan.blockedCount > 0, plan.moveCount == 0 { throw failure(plan) }
+                return print("the controllers go on by themselves")
+            }
             // What is blocked may wait for a move that is under way.
             if plan.blockedCount > 0, idleLooks >= Self.idleLooksMax { throw failure(plan) }
             try await Task.sleep(for: .milliseconds(500))

@@ -215,7 +215,11 @@ struct Reset: ToolCommand {
         for (partition, error) in refused {
             Terminal.say("martlet group: cannot set \(partition): \(error)")
         }
-        if let error = refused.first?.value { throw error }
+        guard let error = refused.first?.value else { return }
+        if refused.count < offsets.count {
+            Terminal.say("martlet group: the other partitions have their new offsets")
+        }
+        throw error
     }
 }
 

@@ -159,7 +159,10 @@ struct Restore: ToolCommand {
         throw ToolFailure(
             .refused,
             "topic '\(topic.name)' exists already",
-            advice: "Delete it first (martlet topic delete \(topic.name)), or restore --as NAME."
+            advice: """
+                Delete it first (martlet topic delete \(topic.name)), restore --as NAME, or name \
+                only the other topics.
+                """
         )
     }
 }

@@ -104,7 +104,10 @@ final class TopicRestore: Sendable {
         let outcome = try await client.create(new, orFitTo: fewer) {
             Terminal.say("martlet restore: \($0)")
         }
-        if let error = outcome?.error { throw error }
+        if let error = outcome?.error {
+            Terminal.say("martlet restore: cannot create topic '\(name)'")
+            throw error
+        }
         let others = ClusterClient.settings(topic.settings, forReplicationFactor: replicationFactor)
             .filter { one in !lifted.contains { $0.name == one.key } }
         // With it, no record would be taken until the brokers that are away come back.

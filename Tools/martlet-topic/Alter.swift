@@ -138,26 +138,17 @@ struct Alter: ToolCommand {
     /// Adds partitions, before anything else is changed.
     private func grow(to count: Int32, _ client: ClusterClient) async throws {
         // This cannot be undone, so whatever is refused has to end the command before.
-        if names.count > 1, !dryRun {
-            let tried = try await client.createPartitions(
-                of: names,
-                count: count,
-                validateOnly: true
-            )
-            for outcome in tried {
-                if let error = outcome.error { try end([(outcome.name, error)], "change") }
-            }
-        }
+        var tried = try await client.createPartitions(of: names, count: count, validateOnly: true)
         if !config.isEmpty || !reset.isEmpty {
-            let tried = try await client.alter(
+            tried += try await client.alter(
                 topics: names,
                 set: config.map { ($0.name, $0.value) },
                 reset: reset,
                 validateOnly: true
             )
-            for outcome in tried {
-                if let error = outcome.error { try end([(outcome.name, error)], "change") }
-            }
+        }
+        for outcome in tried {
+            if let error = outcome.error { try end([(outcome.name, error)], "change") }
         }
         let outcomes = try await client.createPartitions(
             of: names,
