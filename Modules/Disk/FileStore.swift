@@ -92,6 +92,10 @@ extension FileStore {
 
 /// A lock that is held until it is released or forgotten.
 public protocol DirectoryLock: AnyObject, Sendable {
+    /// Whether the path now leads to nothing, or to another directory than the locked one; blocks.
+    ///
+    /// False if that cannot be told.
+    var isDisplaced: Bool { get }
     /// Gives the lock back; later calls do nothing.
     func release()
 }
@@ -113,6 +117,8 @@ public protocol OpenFileSystem: AnyObject, Sendable {
 public protocol OpenFile: AnyObject, Sendable {
     /// The path under which the file was opened.
     var path: String { get }
+    /// Whether that path now leads to nothing or to another file; false if that cannot be told.
+    var isDisplaced: Bool { get }
     /// The size in bytes.
     func size() throws(DiskError) -> UInt64
     /// Reads into the buffer from a position on, and returns the number of bytes that there were.

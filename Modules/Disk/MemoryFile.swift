@@ -19,6 +19,8 @@ final class MemoryFile: OpenFile {
         self.life = life
     }
 
+    var isDisplaced: Bool { files.leadsElsewhere(path, than: .file(inode), life: life) }
+
     func size() throws(DiskError) -> UInt64 {
         try access(.size) { (inode, _) throws(DiskError) in UInt64(inode.current.count) }
     }

@@ -76,6 +76,11 @@ public final class MemoryFiles: FileStore {
         self.gate.withLock { $0.opens = gate }
     }
 
+    /// Whether a path no longer leads to what was opened; a dead process cannot tell.
+    func leadsElsewhere(_ path: String, than node: MemoryNames.Node, life: Int) -> Bool {
+        state.withLock { state in !state.isDead && state.life == life && state.names[path] != node }
+    }
+
     /// Whether files may find no room.
     var isLimited: Bool { state.withLock { $0.capacity != nil } }
 
@@ -328,6 +333,8 @@ private final class MemoryLock: DirectoryLock {
     }
 
     deinit { release() }
+
+    var isDisplaced: Bool { files.leadsElsewhere(directory, than: .directory, life: life) }
 
     func release() {
         let wasHeld = isHeld.withLock { held in

@@ -16,6 +16,8 @@ final class RealFile: OpenFile {
 
     deinit { close(descriptor) }
 
+    var isDisplaced: Bool { leadsElsewhere(path, than: descriptor) }
+
     func size() throws(DiskError) -> UInt64 {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw DiskError(.size, path, errno) }
@@ -196,13 +198,28 @@ final class RealFile: OpenFile {
     }
 }
 
+/// Whether a path certainly does not lead to what a descriptor has open.
+private func leadsElsewhere(_ path: String, than descriptor: Int32) -> Bool {
+    var held = stat()
+    var named = stat()
+    guard fstat(descriptor, &held) == 0 else { return false }
+    guard stat(path, &named) == 0 else { return errno == ENOENT || errno == ENOTDIR }
+    return held.st_dev != named.st_dev || held.st_ino != named.st_ino
+}
+
 /// A directory's lock; the kernel drops it when the process ends.
 final class RealLock: DirectoryLock {
     private let descriptor: Mutex<Int32>
+    private let path: String
 
-    init(descriptor: Int32) { self.descriptor = Mutex(descriptor) }
+    init(descriptor: Int32, path: String) {
+        self.descriptor = Mutex(descriptor)
+        self.path = path
+    }
 
     deinit { release() }
+
+    var isDisplaced: Bool { descriptor.withLock { leadsElsewhere(path, than: $0) } }
 
     func release() {
         descriptor.withLock { held in

@@ -119,7 +119,7 @@ public struct RealFiles: FileStore {
             close(descriptor)
             throw DiskError(.lock, directory, code)
         }
-        return RealLock(descriptor: descriptor)
+        return RealLock(descriptor: descriptor, path: directory)
     }
 
     /// A directory's descriptor; negative, with `errno`, if it cannot be opened.

@@ -131,6 +131,8 @@ private final class ReservedFile: OpenFile {
 
     var path: String { file.path }
 
+    var isDisplaced: Bool { file.isDisplaced }
+
     func size() throws(DiskError) -> UInt64 { try file.size() }
 
     func read(

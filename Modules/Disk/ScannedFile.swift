@@ -50,6 +50,8 @@ final class ScannedFile: OpenFile {
 
     var path: String { file.path }
 
+    var isDisplaced: Bool { file.isDisplaced }
+
     func size() throws(DiskError) -> UInt64 { try file.size() }
 
     func read(

@@ -111,6 +111,8 @@ private final class StrictFile: OpenFile {
 
     var path: String { file.path }
 
+    var isDisplaced: Bool { file.isDisplaced }
+
     func size() throws(DiskError) -> UInt64 { try file.size() }
 
     func read(

@@ -37,7 +37,7 @@ public final class LogDirectory: Sendable {
     public let framesFound: UInt64
     let writer: LogWriter
     let refusedReads: RefusedReads
-    private let lock: any DirectoryLock
+    let lock: any DirectoryLock
     private let files: any FileStore
     private let options: RaftLogOptions
     /// Where it is.
@@ -294,7 +294,7 @@ public final class LogDirectory: Sendable {
         }
         writer.put(item)
         // If it waits for room, it must not wait for that any longer.
-        writer.step { (writer) throws(DiskError) in try writer.tryAgain() }
+        tryAgain()
     }
 
     /// Forgets all writes that wait; whoever asked for them hears nothing.

@@ -210,6 +210,11 @@ extension LogWriter {
         do throws(DiskError) {
             taken = try wal.take(sequence: nextFile, atLeast: needed)
         } catch {
+            if error.isMissing {
+                // Whoever has removed a free file may have removed the full ones, too.
+                lostFile = (error.path, checkpointSequence)
+                return nil
+            }
             try holdBack(.log, after: error)
             return nil
         }

@@ -139,7 +139,11 @@ extension LogDirectory {
 
     /// Tries again what had to wait for room, says on the disk where an idle log ends, and has
     /// entries written to segments that wait for others; to be called about once a second.
+    ///
+    /// It also notices if the directory or its write-ahead log was taken away: that is a failure.
     public func tryAgain() {
-        writer.step { (writer) throws(DiskError) in try writer.tryAgain() }
+        writer.step { [lock] (writer) throws(DiskError) in
+            if writer.checkPlace(lock) { try writer.tryAgain() }
+        }
     }
 }

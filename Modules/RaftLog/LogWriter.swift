@@ -169,6 +169,8 @@ final class LogWriter: @unchecked Sendable {
     /// The checkpoint file that is written last: the only whole one, if only one is.
     var checkpointLast = Checkpoint.names[1]
     var closing: Completion?
+    /// A file of the log that somebody has taken away, and the last checkpoint begun by then.
+    var lostFile: (path: String, checkpoint: UInt64)?
     var slowSyncs = SlowSyncs()
     /// What waits for room on the disk.
     var shortage: Shortage = [] { didSet { shortageChanged() } }
@@ -261,6 +263,7 @@ final class LogWriter: @unchecked Sendable {
             return false
         }
         if isOver { return }
+        if lostFile != nil { return haltAfterCheckpoint() }
         backlog.append(contentsOf: taken)
         taken.removeAll(keepingCapacity: true)
         options.metrics.walQueueDepth.set(backlog.count)
@@ -281,6 +284,7 @@ final class LogWriter: @unchecked Sendable {
 
     /// Waits for a file to write to: what makes one free calls ``resume()``.
     private func stall() throws(DiskError) {
+        if lostFile != nil { return haltAfterCheckpoint() }
         queue.withLock { ($0.hasTurn, $0.isStalled) = (false, true) }
         guard !isCheckpointing, !wal.isMakingSpare else { return }
         // Only more room on the disk can help now.

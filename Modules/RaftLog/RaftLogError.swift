@@ -77,6 +77,8 @@ public enum RaftLogError: Error, Equatable, Sendable {
     case disk(DiskError)
     /// An earlier write failed: nothing is written or acknowledged any more.
     case halted
+    /// The data directory, or a file of its write-ahead log, was taken away while in use.
+    case displaced(path: String)
     /// The log was closed.
     case closed
     /// Another process holds the data directory.
@@ -154,6 +156,8 @@ extension RaftLogError: CustomStringConvertible {
     public var description: String {
         switch self {
         case .disk(let error): "\(error)"
+        case .displaced(let path):
+            "\(path) was removed, replaced, cut short or unmounted while it was in use"
         case .halted: "an earlier write failed, so nothing more is written"
         case .closed: "the log is closed"
         case .locked(let path): "another process holds the data directory \(path)"

@@ -39,6 +39,31 @@ import Testing
         }
     }
 
+    @Test(arguments: Kind.allCases)
+    func `an open file knows that its name leads elsewhere`(kind: Kind) throws {
+        try withStore(kind) { files, path in
+            let file = try files.open("\(path)/a", .create)
+            #expect(!file.isDisplaced)
+            try files.remove(file.path)
+            #expect(file.isDisplaced)
+            _ = try files.open(file.path, .create)
+            #expect(file.isDisplaced)
+        }
+    }
+
+    @Test func `a lock follows a link, and knows that its directory was replaced`() throws {
+        try withStore(.real) { files, path in
+            try files.makeDirectory("\(path)/a")
+            try #require(symlink("\(path)/a", "\(path)/link") == 0)
+            let lock = try files.lock("\(path)/link")
+            #expect(!lock.isDisplaced)
+            try files.rename("\(path)/a", to: "\(path)/b")
+            try files.makeDirectory("\(path)/a")
+            #expect(lock.isDisplaced)
+            try files.remove("\(path)/link")
+        }
+    }
+
     @Test func `what cannot be looked up is not called missing`() throws {
         try withStore(.real) { files, path in
             let absent = try files.kind(of: "\(path)/absent")

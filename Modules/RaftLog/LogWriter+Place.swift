@@ -1,0 +1,41 @@
+import Disk
+import Synchronization
+
+// Writes and syncs of an open file succeed although somebody has removed or replaced it. But the
+// next start goes by names, and finds nothing of what was acknowledged.
+extension LogWriter {
+    /// Looks whether a start would find what is written; if not, returns false and ends the work.
+    func checkPlace(_ lock: any DirectoryLock) -> Bool {
+        guard !lock.isDisplaced else {
+            // No checkpoint: what is there now may belong to another process.
+            halt(.displaced(path: root))
+            return false
+        }
+        guard lostFile == nil else { return false }
+        if let file = current, file.isLost {
+            lostFile = (file.file.path, checkpointSequence)
+            retireFile()
+            settle()
+            resume()
+            return false
+        }
+        return true
+    }
+
+    /// Takes the place of the writer's turn once its file is lost.
+    ///
+    /// What that file held is in memory or in segments, so one more checkpoint saves all of it.
+    func haltAfterCheckpoint() {
+        guard let lostFile else { return }
+        // A directory that was emptied stays empty.
+        let hasIdentity = (try? files.kind(of: "\(root)/\(DataDirectory.name)")) == .file
+        if hasIdentity, durableCheckpoint <= lostFile.checkpoint { beginCheckpoint() }
+        guard isCheckpointing else { return halt(.displaced(path: lostFile.path)) }
+        queue.withLock { ($0.hasTurn, $0.isStalled) = (false, true) }
+    }
+}
+
+extension WALFile {
+    /// Whether somebody has removed it, replaced it or cut it short; blocks.
+    fileprivate var isLost: Bool { file.isDisplaced || ((try? file.size()) ?? bytes) < bytes }
+}

@@ -1,0 +1,62 @@
+import Disk
+import Model
+import Raft
+import Testing
+
+@testable import RaftLog
+
+/// Somebody takes files away under a running daemon.
+@Suite struct DisplacedTests {
+    private func started() throws -> Harness {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        try harness.append(log, term: 1, [makeBatch(seed: 1), makeBatch(seed: 2)])
+        return harness
+    }
+
+    private func entriesAfterCrash(_ harness: Harness) throws -> Int {
+        harness.files.restart(after: .nothing)
+        let again = try Harness(harness.files)
+        #expect(again.directory.damage == nil)
+        let log = try #require(again.groups[1001])
+        return try again.readAll(log).count
+    }
+
+    @Test(arguments: ["removed", "replaced", "cut"])
+    func `the writer saves what a lost file has held, and ends`(how: String) throws {
+        let harness = try started()
+        let log = try #require(harness.groups[1001])
+        let path = try #require(harness.directory.writer.current?.file.path)
+        if how != "cut" { try harness.files.remove(path) }
+        if how != "removed" { try harness.files.open(path, .create).truncate(to: 0) }
+        try harness.append(log, term: 1, [makeBatch(seed: 3)])
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(harness.failure.value == .displaced(path: path))
+        #expect(try entriesAfterCrash(harness) == 3)
+    }
+
+    @Test func `the same holds if the next file is missed first`() throws {
+        let harness = try started()
+        let log = try #require(harness.groups[1001])
+        for path in harness.files.paths where path.hasSuffix(".wal") {
+            try harness.files.remove(path)
+        }
+        var acknowledged = 2
+        #expect(throws: RaftLogError.self) {
+            for _ in 0..<20 {
+                try harness.append(log, term: 1, [makeBatch()])
+                acknowledged += 1
+            }
+        }
+        #expect(try entriesAfterCrash(harness) == acknowledged)
+    }
+
+    @Test func `the writer ends when its directory is moved away`() throws {
+        let harness = try started()
+        try harness.files.rename(Harness.root, to: "/moved")
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(harness.failure.value == .displaced(path: Harness.root))
+    }
+}
