@@ -19,6 +19,12 @@ extension LogWriter {
             resume()
             return false
         }
+        // No start succeeds without a checkpoint, and the next one may be days away.
+        if let names = try? files.list(root), names.contains(DataDirectory.name),
+            !names.contains(where: { Checkpoint.names.contains($0) })
+        {
+            beginCheckpoint()
+        }
         return true
     }
 

@@ -52,6 +52,15 @@ import Testing
         #expect(try entriesAfterCrash(harness) == acknowledged)
     }
 
+    @Test func `checkpoints that were removed are written again`() throws {
+        let harness = try started()
+        for name in Checkpoint.names { try harness.files.remove("\(Harness.root)/\(name)") }
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(harness.failure.value == nil)
+        #expect(try entriesAfterCrash(harness) == 2)
+    }
+
     @Test func `the writer ends when its directory is moved away`() throws {
         let harness = try started()
         try harness.files.rename(Harness.root, to: "/moved")
