@@ -181,7 +181,7 @@ extension LogWriter {
     func keepSeal() throws(DiskError) {
         guard hasSeal, let path = current?.file.path else { return }
         quietLooks += 1
-        guard quietLooks == 2 else { return }
+        guard quietLooks == 2, current?.file.isDisplaced == false else { return }
         // The kernel tells each open file once that a write has failed. The writer must hear of it
         // before it acknowledges a frame, so this sync has an open file of its own.
         let file = try files.open(path, .write)

@@ -12,6 +12,8 @@ extension LogWriter {
             return false
         }
         guard lostFile == nil else { return false }
+        // Without room for a checkpoint, only this process still has what a lost file has held.
+        guard !isOutOfRoom else { return true }
         if let file = current, file.isLost {
             lostFile = (file.file.path, checkpointSequence)
             retireFile()
@@ -19,13 +21,17 @@ extension LogWriter {
             resume()
             return false
         }
-        // No start succeeds without a checkpoint, and the next one may be days away.
-        if let names = try? files.list(root), names.contains(DataDirectory.name),
-            !names.contains(where: { Checkpoint.names.contains($0) })
+        // A start needs these, too, and the next checkpoint may be days away.
+        if wal.full.contains(where: \.isLost) || !Checkpoint.names.contains(where: hasFile),
+            hasFile(DataDirectory.name)
         {
             beginCheckpoint()
         }
         return true
+    }
+
+    private func hasFile(_ name: String) -> Bool {
+        (try? files.kind(of: "\(root)/\(name)")) == .file
     }
 
     /// Takes the place of the writer's turn once its file is lost.
@@ -34,8 +40,9 @@ extension LogWriter {
     func haltAfterCheckpoint() {
         guard let lostFile else { return }
         // A directory that was emptied stays empty.
-        let hasIdentity = (try? files.kind(of: "\(root)/\(DataDirectory.name)")) == .file
-        if hasIdentity, durableCheckpoint <= lostFile.checkpoint { beginCheckpoint() }
+        if hasFile(DataDirectory.name), durableCheckpoint <= lostFile.checkpoint {
+            beginCheckpoint()
+        }
         guard isCheckpointing else { return halt(.displaced(path: lostFile.path)) }
         queue.withLock { ($0.hasTurn, $0.isStalled) = (false, true) }
     }

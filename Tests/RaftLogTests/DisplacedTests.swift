@@ -52,6 +52,28 @@ import Testing
         #expect(try entriesAfterCrash(harness) == acknowledged)
     }
 
+    @Test func `on a full disk the writer waits until it can save what the file has held`() throws {
+        let harness = try started()
+        let log = try #require(harness.groups[1001])
+        func letSecondsPass() {
+            for _ in 0..<5 {
+                harness.directory.tryAgain()
+                harness.run()
+            }
+        }
+        harness.files.setCapacity(harness.files.usedBytes)
+        for _ in 0..<6 { try harness.append(log, term: 1, [makeBatch(bytes: 4_000)]) }
+        let path = try #require(harness.directory.writer.current?.file.path)
+        try harness.files.remove(path)
+        harness.files.setCapacity(harness.files.usedBytes)
+        letSecondsPass()
+        #expect(harness.failure.value == nil)
+        harness.files.setCapacity(nil)
+        letSecondsPass()
+        #expect(harness.failure.value == .displaced(path: path))
+        #expect(try entriesAfterCrash(harness) == 8)
+    }
+
     @Test func `checkpoints that were removed are written again`() throws {
         let harness = try started()
         for name in Checkpoint.names { try harness.files.remove("\(Harness.root)/\(name)") }
