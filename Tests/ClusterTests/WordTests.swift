@@ -118,6 +118,8 @@ extension ClusterTests {
                 let early = try await run("topic", "trim", "orders", "--before", "9", "--yes")
                 #expect(early.errors.contains("has no offset 9 yet"), "\(early.report)")
                 #expect(early.exit == .status(1))
+                let blocked = try await run("cluster", "decommission", "1", "--no-wait")
+                #expect(blocked.errors.contains("cannot leave broker 1"), "\(blocked.report)")
             }
         }
 
