@@ -78,6 +78,14 @@ public final class BatchPayload: PayloadStorage {
     /// Takes a whole batch; nil when the bytes are not one batch of magic 2.
     public convenience init?(bytes: [UInt8]) { self.init(batch: ByteBuffer(bytes: bytes)) }
 
+    /// The bytes as a log may keep them: a copy if they are a small part of their buffer.
+    ///
+    /// The tail cache counts only a payload's own bytes, but a slice keeps its whole buffer alive.
+    public static func keepable(_ bytes: ByteBuffer) -> ByteBuffer {
+        guard bytes.storageCapacity > max(512, 4 * bytes.readableBytes) else { return bytes }
+        return bytes.withUnsafeReadableBytes { ByteBuffer(bytes: $0) }
+    }
+
     /// The same batch with another beginning.
     private init(
         of batch: BatchPayload,

@@ -214,7 +214,7 @@ struct RecordReader {
         guard let slice = records.getSlice(at: start, length: range.count) else {
             throw .recordTruncated
         }
-        return slice
+        return BatchPayload.keepable(slice)
     }
 
     private func batchPayload(_ bytes: ByteBuffer) -> Payload {
