@@ -29,6 +29,9 @@ struct TailEntries {
     /// The index after the last entry.
     var next: LogIndex { first + UInt64(entries.count - head) }
 
+    /// For how many entries it holds memory.
+    var capacity: Int { entries.capacity }
+
     func row(at index: LogIndex) -> EntryRow? {
         guard index >= first, index < next else { return nil }
         // Not by way of the entry: that would count the owners of its payload.
@@ -132,7 +135,8 @@ struct TailEntries {
             entries = []
             head = 0
         } else if head > 64, head > entries.count / 2 {
-            entries.removeFirst(head)
+            // A new array: the old one has room for all that the log ever had in the cache.
+            entries = Array(entries[head...])
             head = 0
         }
     }

@@ -68,6 +68,15 @@ import Testing
         #expect(try harness.readAll(log).count == 20)
     }
 
+    @Test func `a log keeps no memory for entries that have left the cache`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        for _ in 0..<100 { try harness.append(log, term: 1, [makeBatch(bytes: 300)]) }
+        log.releaseTail(upTo: 100)
+        log.dropPayloads(atLeast: 1 << 20)
+        #expect(log.tail.capacity < 10)
+    }
+
     @Test func `a log whose replica has ended has no part in the memory of the others`() throws {
         let harness = try Harness()
         let cache = harness.directory.tails[0]
