@@ -1,7 +1,7 @@
 extension Dictionary {
     /// Gives memory back if most entries have gone, which a dictionary never does by itself.
     ///
-    /// The room of groups counts entries, so their tables must not be much larger than those.
+    /// Limits count entries, so tables must not be much larger than those.
     mutating func shrinkIfSparse() {
         guard capacity > 16, count * 4 < capacity else { return }
         var smaller = Self(minimumCapacity: count)

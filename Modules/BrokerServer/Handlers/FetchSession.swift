@@ -172,6 +172,7 @@ final class FetchSession {
         entries = left
         order = order.compactMap { moved[$0] < 0 ? nil : moved[$0] }
         places = places.mapValues { moved[$0] }
+        places.shrinkIfSparse()
         counts.sessionPartitions.wrappingSubtract(forgotten.count, ordering: .relaxed)
     }
 
