@@ -12,7 +12,7 @@ import NIOCore
 struct TransactionConfirmations {
     /// What a coordinator is asked.
     struct Question: Equatable {
-        let transactionalID: String
+        var transactionalID: String
         let producerID: Int64
         let epoch: Int16
         /// Whether the coordinator is to add the partition, or only say if it has been added.
@@ -39,6 +39,8 @@ struct TransactionConfirmations {
     private static let waitingMax = 20
     /// After this time the coordinator is asked again; by then every call has failed.
     private static let patience = TimeAmount.seconds(60)
+    /// A longer id is not kept in each partition: the coordinator is asked for every batch.
+    private static let keptIDBytesMax = 512
 
     private var pending: [Int64: Pending] = [:]
     private var lastNumber: UInt64 = 0
@@ -57,8 +59,11 @@ struct TransactionConfirmations {
         !pending.isEmpty && pending[producerID] != nil
     }
 
-    /// Whose transaction a producer was confirmed for by this leader; nil if for none.
-    func transactionalID(of producerID: Int64) -> String? { confirmed[producerID]?.transactionalID }
+    /// Whose transaction a producer was confirmed for by this leader; nil if that is not known.
+    func transactionalID(of producerID: Int64) -> String? {
+        guard let id = confirmed[producerID]?.transactionalID, !id.isEmpty else { return nil }
+        return id
+    }
 
     /// For which user a producer was confirmed by this leader; nil if for none.
     func user(of producerID: Int64) -> Principal? { confirmed[producerID]?.user }
@@ -137,7 +142,11 @@ struct TransactionConfirmations {
             pending[producerID] = nil
             if known.begins { beginning -= 1 }
             if error == .none {
-                count(confirmed.updateValue(known.question, forKey: producerID), -1)
+                var kept = known.question
+                if kept.transactionalID.utf8.count > Self.keptIDBytesMax {
+                    kept.transactionalID = ""
+                }
+                count(confirmed.updateValue(kept, forKey: producerID), -1)
             } else {
                 count(known.question, -1)
             }

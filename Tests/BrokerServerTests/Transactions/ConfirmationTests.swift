@@ -408,6 +408,16 @@ func transactionalBatch(
         #expect(waiting.count == 3 && !confirmations.contains(7))
     }
 
+    @Test(arguments: [512, 513])
+    func `a long transactional id is not kept`(length: Int) {
+        var (confirmations, asked) = (TransactionConfirmations(), question())
+        asked.transactionalID = String(repeating: "x", count: length)
+        _ = confirmations.wait(for: asked) { _ in }
+        _ = confirmations.answer(.none, of: 7, 1)
+        let isKept = confirmations.transactionalID(of: 7) != nil
+        #expect(isKept == (length == 512))
+    }
+
     @Test func `only so many wait for one answer`() {
         var confirmations = TransactionConfirmations()
         var refused = 0
