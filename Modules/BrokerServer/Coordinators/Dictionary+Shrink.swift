@@ -9,3 +9,10 @@ extension Dictionary {
         self = smaller
     }
 }
+
+extension Set {
+    /// Gives memory back if most elements have gone.
+    mutating func shrinkIfSparse() {
+        if capacity > 16, count * 4 < capacity { self = Set(Array(self)) }
+    }
+}

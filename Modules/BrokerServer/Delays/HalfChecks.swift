@@ -67,7 +67,11 @@ final class HalfChecks {
     func expect(_ name: String) {
         guard let half = leader.held.halves[name] else { return }
         queues[0].append(Waiting(name: name, first: half.first, since: half.since))
-        // Most are decided by their producers long before their first check.
+        dropDecided()
+    }
+
+    /// Most are decided by their producers long before their first check.
+    private func dropDecided() {
         guard queues[0].count + queues[1].count > 2 * leader.held.halves.count + 4_096 else {
             return
         }
@@ -83,6 +87,7 @@ final class HalfChecks {
         guard queues.contains(where: { !$0.isEmpty }),
             leader.partition.knowsSettings
         else { return }
+        dropDecided()
         let configs = leader.configs
         let now = service.now()
         let (check, end) = (configs.halfCheck, now - configs.halfCheckMs)
@@ -100,6 +105,8 @@ final class HalfChecks {
             guard service.checkBudget.hasRoom else { return waitForTurn() }
             service.checkBudget.spend(1)
             queues[place].removeFirst()
+            // An empty queue would keep its memory.
+            if queues[place].isEmpty { queues[place] = [] }
             guard isUndecided(one) else { continue }
             one.attempts += 1
             ask(one, check)

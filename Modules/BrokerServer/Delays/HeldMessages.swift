@@ -153,6 +153,8 @@ struct HeldMessages: Sendable {
                 if old?.length == length { messages.replace(moved) }
             }
         }
+        halves.shrinkIfSparse()
+        names.shrinkIfSparse()
     }
 
     private mutating func add(_ message: HeldMessage) -> Bool {
@@ -176,6 +178,7 @@ struct HeldMessages: Sendable {
         guard message.kind == .prepared, let name = names.removeValue(forKey: id) else { return }
         halves[name]?.ids.remove(id)
         if halves[name]?.ids.isEmpty == true { halves[name] = nil }
+        halves[name]?.ids.shrinkIfSparse()
     }
 
     private mutating func decide(

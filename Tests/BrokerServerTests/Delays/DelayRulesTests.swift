@@ -153,6 +153,16 @@ import Testing
         }
     }
 
+    @Test func `half messages that are decided leave no memory behind`() throws {
+        var held = HeldMessages()
+        let names = (0..<100).map { "n\($0)" }
+        let added = names.map { DelayNote.Step.add(.prepared, due: 1, name: $0, length: 20) }
+        try take(DelayNote(time: 1, steps: added), at: 10, &held)
+        let decided = names.map { DelayNote.Step.decide(name: $0, .rollback) }
+        try take(DelayNote(time: 1, steps: decided), at: 11, &held)
+        #expect(held.halves.capacity <= 16 && held.names.capacity <= 16)
+    }
+
     @Test func `the first decision counts, and a move brings nothing back`() throws {
         var held = HeldMessages()
         let steps = ["a", "b", "a"].map {
