@@ -225,6 +225,8 @@ extension ClassicGroup {
     }
 
     mutating func drain() -> [ClassicGroupAction] {
+        members.shrinkIfSparse()
+        pending.shrinkIfSparse()
         let drained = actions
         actions = []
         return drained

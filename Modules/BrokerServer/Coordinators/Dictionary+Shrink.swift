@@ -16,3 +16,10 @@ extension Set {
         if capacity > 16, count * 4 < capacity { self = Set(Array(self)) }
     }
 }
+
+extension Array {
+    /// Gives memory back if most elements have gone.
+    mutating func shrinkIfSparse() {
+        if capacity > 16, count * 4 < capacity { self = map { $0 } }
+    }
+}

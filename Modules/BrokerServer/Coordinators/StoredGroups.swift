@@ -122,6 +122,7 @@ struct StoredGroups: Equatable, Sendable {
                 guard let ended = groups[id]?.pending[place]?.removeValue(forKey: producer) else {
                     continue
                 }
+                groups[id]?.pending[place]?.shrinkIfSparse()
                 if isCommit {
                     set(ended.offset, id, place.topic, place.partition)
                     dropPending(id, place) { $0.record <= ended.record }
@@ -168,7 +169,10 @@ struct StoredGroups: Equatable, Sendable {
     ) {
         for (producer, pending) in groups[id]?.pending[place] ?? [:] where isOld(pending) {
             groups[id]?.pending[place]?[producer] = nil
+            groups[id]?.pending[place]?.shrinkIfSparse()
             transactions[producer]?[id]?.remove(place)
+            transactions[producer]?[id]?.shrinkIfSparse()
+            transactions[producer]?.shrinkIfSparse()
             if transactions[producer]?[id]?.isEmpty == true { transactions[producer]?[id] = nil }
             if transactions[producer]?.isEmpty == true { transactions[producer] = nil }
         }

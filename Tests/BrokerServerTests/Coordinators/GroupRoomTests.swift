@@ -235,6 +235,16 @@ import Testing
         #expect(largest.bytes > 8_000)
     }
 
+    @Test func `a group keeps no memory for members that have left`() throws {
+        let driver = ModernGroupDriver()
+        let names = (0..<50).map { "m\($0)" }
+        for name in names { try driver.answer(ModernGroupDriver.joining(name)) }
+        for name in names { try driver.answer(MemberHeartbeat(memberID: name, epoch: -1)) }
+        let group = try #require(driver.group)
+        let stored = try #require(driver.table.store.groups["g"]?.modern)
+        #expect(group.members.capacity <= 16 && stored.subscriptions.capacity <= 16)
+    }
+
     @Test func `a group keeps no memory for topics and offsets that have gone`() throws {
         let driver = ModernGroupDriver(partitions: 1_000)
         let names = (0..<1_000).map { "t\($0)" }

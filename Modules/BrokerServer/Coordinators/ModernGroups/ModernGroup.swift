@@ -253,6 +253,11 @@ extension ModernGroup {
     mutating func remove(_ memberIDs: [String], _ now: CoordinatorTime) {
         guard !memberIDs.isEmpty else { return }
         for memberID in memberIDs { drop(memberID) }
+        members.shrinkIfSparse()
+        instances.shrinkIfSparse()
+        patterns.shrinkIfSparse()
+        behind.shrinkIfSparse()
+        unaware.shrinkIfSparse()
         raiseEpoch()
         planning.notBefore = min(planning.notBefore, planning.notBeforeAfterLeave)
         guard members.isEmpty else { return }

@@ -94,6 +94,10 @@ struct StoredModernGroup: Equatable, Sendable {
         case .pattern(let pattern, let value): patterns[pattern] = value
         case .shareTopics(let value): shareTopics = value ?? []
         }
+        subscriptions.shrinkIfSparse()
+        targets.shrinkIfSparse()
+        assignments.shrinkIfSparse()
+        patterns.shrinkIfSparse()
     }
 
     /// The records that lead to this state, in order.
