@@ -14,6 +14,8 @@ struct ResponseOrder {
     private var slots: Deque<Slot> = []
     /// The number of the first slot that is still held.
     private var first: UInt64 = 0
+    /// Whether `slots` has grown so much that its memory is given back once it is empty.
+    private var isLarge = false
 
     /// The number of requests whose answers have not been released.
     var count: Int { slots.count }
@@ -21,6 +23,7 @@ struct ResponseOrder {
     /// Opens a slot for a request that has arrived; slots are numbered in order.
     mutating func open() -> UInt64 {
         slots.append(.waiting)
+        if slots.count > 128 { isLarge = true }
         return first + UInt64(slots.count) - 1
     }
 
@@ -58,6 +61,7 @@ struct ResponseOrder {
                 return response
             }
         }
+        if isLarge { (slots, isLarge) = ([], false) }
         return nil
     }
 }
