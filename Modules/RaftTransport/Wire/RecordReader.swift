@@ -28,7 +28,7 @@ struct FrameContents {
     }
 }
 
-/// Reads the records of a frame; payloads become slices of it.
+/// Reads the records of a frame; large payloads become slices of it, and small ones copies.
 struct RecordReader {
     /// The daemon whose stream it is.
     let sender: Int32
