@@ -37,14 +37,23 @@ extension LogWriter {
     /// Takes the place of the writer's turn once its file is lost.
     ///
     /// What that file held is in memory or in segments, so one more checkpoint saves all of it.
-    func haltAfterCheckpoint() {
-        guard let lostFile else { return }
+    /// - Returns: false if the turn goes on: no file is lost, or the checkpoint waits for room.
+    func haltAfterCheckpoint() -> Bool {
+        guard let lost = lostFile else { return false }
         // A directory that was emptied stays empty.
-        if hasFile(DataDirectory.name), durableCheckpoint <= lostFile.checkpoint {
-            beginCheckpoint()
+        let isOwed = durableCheckpoint <= lost.checkpoint && hasFile(DataDirectory.name)
+        if isOwed { beginCheckpoint() }
+        if isCheckpointing {
+            queue.withLock { ($0.hasTurn, $0.isStalled) = (false, true) }
+        } else if isOwed {
+            // Deletions must be able to make room. Then `tryAgain` begins the checkpoint.
+            lostFile = nil
+            shortage.insert(.checkpoint)
+            return false
+        } else {
+            halt(.displaced(path: lost.path))
         }
-        guard isCheckpointing else { return halt(.displaced(path: lostFile.path)) }
-        queue.withLock { ($0.hasTurn, $0.isStalled) = (false, true) }
+        return true
     }
 }
 

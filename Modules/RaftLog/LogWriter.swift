@@ -263,9 +263,9 @@ final class LogWriter: @unchecked Sendable {
             return false
         }
         if isOver { return }
-        if lostFile != nil { return haltAfterCheckpoint() }
         backlog.append(contentsOf: taken)
         taken.removeAll(keepingCapacity: true)
+        if haltAfterCheckpoint() { return }
         options.metrics.walQueueDepth.set(backlog.count)
         do throws(DiskError) {
             if backlog.isEmpty {
@@ -284,7 +284,7 @@ final class LogWriter: @unchecked Sendable {
 
     /// Waits for a file to write to: what makes one free calls ``resume()``.
     private func stall() throws(DiskError) {
-        if lostFile != nil { return haltAfterCheckpoint() }
+        if haltAfterCheckpoint() { return }
         queue.withLock { ($0.hasTurn, $0.isStalled) = (false, true) }
         guard !isCheckpointing, !wal.isMakingSpare else { return }
         // Only more room on the disk can help now.

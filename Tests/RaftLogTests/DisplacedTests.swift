@@ -74,6 +74,23 @@ import Testing
         #expect(try entriesAfterCrash(harness) == 8)
     }
 
+    @Test func `a checkpoint that finds no room after the loss is written later`() throws {
+        let harness = try started()
+        let writer = harness.directory.writer
+        let path = try #require(writer.current?.file.path)
+        // New files for the checkpoint need room.
+        for name in Checkpoint.names { try harness.files.remove("\(Harness.root)/\(name)") }
+        try harness.files.remove(path)
+        harness.files.setCapacity(0)
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(harness.failure.value == nil && writer.isOutOfRoom)
+        harness.files.setCapacity(nil)
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(try entriesAfterCrash(harness) == 2)
+    }
+
     @Test func `checkpoints that were removed are written again`() throws {
         let harness = try started()
         for name in Checkpoint.names { try harness.files.remove("\(Harness.root)/\(name)") }
