@@ -9,17 +9,17 @@ from upgrade import FORMER, forget_new_settings
 
 SINGLE = ("--batch-size", "1")
 
-# For each load: its topic, how many partitions that has, and how many records are in flight.
-LOADS = (("many", 1, 512), ("one", 1, 1), ("spread", 1000, 512))
+# For each load: its topic, its partitions, the bytes of a batch, and the batches in flight.
+LOADS = (("many", 1, 1, 512), ("one", 1, 1, 1), ("spread", 1000, 1, 512), ("batches", 3, 65536, 16))
 
 
 def measure(cluster, seconds):
     """The figures of each load on a new cluster, by its topic."""
     found = {}
     cluster.start(awaits_level=False)
-    for topic, partitions, in_flight in LOADS:
+    for topic, partitions, batch_bytes, in_flight in LOADS:
         cluster.create(topic, partitions)
-        options = [*SINGLE, "--in-flight", str(in_flight)]
+        options = ["--batch-size", batch_bytes, "--in-flight", in_flight]
         for process in cluster.processes.values():
             options += ["--pid", str(process.pid)]
         # What is new to a daemon costs time once, and is not measured.
@@ -33,7 +33,7 @@ def measure(cluster, seconds):
 
 
 def speed(binaries, home, promise, rounds, seconds):
-    """Single records of 1 KiB for SECONDS, so many ROUNDS; in turns with BENCH_FORMER, if given."""
+    """Records of 1 KiB for SECONDS, so many ROUNDS; in turns with BENCH_FORMER, if given."""
     builds = {"now": binaries} | ({"former": pathlib.Path(FORMER).resolve()} if FORMER else {})
     runs = {name: [] for name in builds}
     for number in range(rounds):
@@ -61,6 +61,8 @@ def speed(binaries, home, promise, rounds, seconds):
         ("CPU seconds for each GB", "many", "cpu_per_gb", 1, False),
         ("p50 of one record in flight, ms", "one", "latency_p50_ns", 1e6, False),
         ("records a second in 1,000 partitions", "spread", "records_per_second", 1, True),
+        ("records a second in batches of 64 KiB", "batches", "records_per_second", 1, True),
+        ("CPU seconds for each GB in batches", "batches", "cpu_per_gb", 1, False),
     ):
         now, former = (figure(name, topic, key) / unit for name in builds)
         promise(
