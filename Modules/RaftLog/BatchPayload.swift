@@ -78,14 +78,6 @@ public final class BatchPayload: PayloadStorage {
     /// Takes a whole batch; nil when the bytes are not one batch of magic 2.
     public convenience init?(bytes: [UInt8]) { self.init(batch: ByteBuffer(bytes: bytes)) }
 
-    /// The bytes as a log may keep them: a copy if they are a small part of their buffer.
-    ///
-    /// The tail cache counts only a payload's own bytes, but a slice keeps its whole buffer alive.
-    public static func keepable(_ bytes: ByteBuffer) -> ByteBuffer {
-        guard bytes.storageCapacity > max(512, 4 * bytes.readableBytes) else { return bytes }
-        return bytes.withUnsafeReadableBytes { ByteBuffer(bytes: $0) }
-    }
-
     /// The same batch with another beginning.
     private init(
         of batch: BatchPayload,
@@ -100,6 +92,17 @@ public final class BatchPayload: PayloadStorage {
         self.body = body
         self.hasProducer = batch.hasProducer
         self.count = Self.headBytes + (changed?.readableBytes ?? 0) + body.readableBytes
+    }
+
+    /// The same for all living batches whose bodies lie in one buffer.
+    var bufferID: UInt {
+        body.withUnsafeReadableBytesWithStorageManagement { UInt(bitPattern: $1.toOpaque()) }
+    }
+
+    /// The same batch in a buffer of its own.
+    func copied() -> BatchPayload {
+        let own = body.withUnsafeReadableBytes { ByteBuffer(bytes: $0) }
+        return BatchPayload(of: self, word0: word0, word1: word1, changed: changed, body: own)
     }
 
     /// The same batch at another place in the log; shares the body.

@@ -1,4 +1,6 @@
 import Model
+import NIOCore
+import Raft
 import Testing
 
 @testable import RaftLog
@@ -66,6 +68,24 @@ import Testing
         #expect(log.isInMemory(18) && log.isInMemory(17) == hasReaders)
         #expect(harness.directory.tails[0].bytes == log.tail.heldBytes)
         #expect(try harness.readAll(log).count == 20)
+    }
+
+    @Test(arguments: [(1, true), (9, true), (12, false)])
+    func `batches are copied if they fill little of their buffer`(count: Int, copies: Bool) throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        var read = ByteBufferAllocator().buffer(capacity: 4_096)
+        for _ in 0..<count { read.writeBytes(Payload(makeBatch()).copyBytes()) }
+        var batches: [BatchPayload] = []
+        while let slice = read.readSlice(length: 100) {
+            batches.append(try #require(BatchPayload(batch: slice)))
+        }
+        try harness.append(log, term: 1, batches)
+        for index in [1, log.lastIndex] {
+            let kept = try #require(log.tail.entry(at: index)?.payload.storage as? BatchPayload)
+            #expect(kept.body == batches[0].body)
+            #expect(kept.body.storageCapacity == (copies ? 128 : 4_096))
+        }
     }
 
     @Test func `a log keeps no memory for entries that have left the cache`() throws {

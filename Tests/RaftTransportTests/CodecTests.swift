@@ -149,15 +149,6 @@ private final class HugePayload: PayloadStorage {
         #expect(body.storageCapacity < 1024)
     }
 
-    @Test func `a small batch does not hold on to a large one in its frame`() throws {
-        let small = try Messages.batchPayload(bytes: 100)
-        let large = try Messages.batchPayload(bytes: 20_000)
-        let bytes = Messages.stream([Messages.append([small, large])])
-        let got = try #require(try read(bytes).first).message
-        let body = try #require((got.entries[0].payload.storage as? BatchPayload)?.body)
-        #expect(body.storageCapacity < 1024)
-    }
-
     @Test func `1,000 groups' heartbeats and their answer are small records`() throws {
         let sent = round(groups: 1000)
         let bytes = stream { $0.append(sent) }

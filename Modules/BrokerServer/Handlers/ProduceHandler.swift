@@ -235,7 +235,7 @@ private struct PartitionProduce {
 extension CheckedBatch {
     /// The batch as it enters the log, with the offset and the epoch of `stamp`.
     func payload(stamp: BatchStamp) -> BatchPayload {
-        guard let payload = BatchPayload(batch: BatchPayload.keepable(records), stamp: stamp) else {
+        guard let payload = BatchPayload(batch: records, stamp: stamp) else {
             preconditionFailure("a batch that was checked is none")
         }
         guard let maxTimestamp else { return payload }

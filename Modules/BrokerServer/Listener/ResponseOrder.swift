@@ -23,7 +23,7 @@ struct ResponseOrder {
     /// Opens a slot for a request that has arrived; slots are numbered in order.
     mutating func open() -> UInt64 {
         slots.append(.waiting)
-        if slots.count > 128 { isLarge = true }
+        if slots.count > 1_024 { isLarge = true }
         return first + UInt64(slots.count) - 1
     }
 

@@ -4,7 +4,8 @@ import RecordBatch
 /// Cuts a stream into frames and checks them.
 ///
 /// A frame that lies within one read is a slice of it; any other is put together in memory of
-/// exactly its size.
+/// exactly its size. A small frame whose payloads will be kept is copied out of a large read, so
+/// that a few bytes never hold on to a quarter of a megabyte.
 /// - Invariant: memory is taken only for a length within the limit; `collected` and `input` are
 ///   never both filled once `next` has given nil.
 struct FrameReader {
@@ -36,8 +37,15 @@ struct FrameReader {
         }
         let total = try validateHeader(input)
         if let frame = input.readSlice(length: total) {
+            let isLargeShare = total * 4 >= input.storageCapacity
+            let carries = frame.getInteger(at: frame.readerIndex + 9, as: UInt8.self) ?? 0
             if input.readableBytes == 0 { input = ByteBuffer() }
-            return try records(of: frame)
+            if isLargeShare || carries & StreamFrame.carriesPayloads == 0 {
+                return try records(of: frame)
+            }
+            var copy = allocator.buffer(capacity: total)
+            copy.writeImmutableBuffer(frame)
+            return try records(of: copy)
         }
         collected = allocator.buffer(capacity: total)
         collect(upTo: total)

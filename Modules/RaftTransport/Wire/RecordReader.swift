@@ -28,7 +28,7 @@ struct FrameContents {
     }
 }
 
-/// Reads the records of a frame; large payloads become slices of it, and small ones copies.
+/// Reads the records of a frame; payloads become slices of it.
 struct RecordReader {
     /// The daemon whose stream it is.
     let sender: Int32
@@ -214,17 +214,19 @@ struct RecordReader {
         guard let slice = records.getSlice(at: start, length: range.count) else {
             throw .recordTruncated
         }
-        return BatchPayload.keepable(slice)
+        return slice
     }
 
     private func batchPayload(_ bytes: ByteBuffer) -> Payload {
         guard bytes.readableBytes > 0 else { return .empty }
         if let batch = BatchPayload(batch: bytes) { return Payload(batch) }
-        return Payload(SlicePayload(bytes))
+        return slicePayload(bytes)
     }
 
     private func slicePayload(_ bytes: ByteBuffer) -> Payload {
-        bytes.readableBytes == 0 ? .empty : Payload(SlicePayload(bytes))
+        // A small note must not keep a large frame in the tail cache; for batches the log decides.
+        let isSmall = 4 * bytes.readableBytes < bytes.storageCapacity
+        return isSmall ? Payload(Array(buffer: bytes)) : Payload(SlicePayload(bytes))
     }
 }
 

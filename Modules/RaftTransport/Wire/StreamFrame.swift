@@ -16,8 +16,6 @@ enum StreamFrame {
     /// No message is larger; 1 GiB.
     static let messageBytesMax = 1 << 30
     /// Set when records hold payloads: whoever keeps them keeps the frame's memory.
-    ///
-    /// Only releases up to 0.10.13 act on it.
     static let carriesPayloads: UInt8 = 1
     /// Noted while the sender's disk is full; whoever does not know a note passes over it.
     static let diskIsFull: UInt8 = 1
