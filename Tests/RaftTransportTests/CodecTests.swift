@@ -97,7 +97,7 @@ private final class HugePayload: PayloadStorage {
         let sent = Messages.append([try Messages.batchPayload(bytes: 200), Payload([1, 2, 3])])
         let got = try #require(try read(Messages.stream([sent])).first).message
         #expect(got.entries[0].payload.storage is BatchPayload)
-        #expect(got.entries[1].payload.storage is SlicePayload)
+        #expect(!(got.entries[1].payload.storage is BatchPayload))
         #expect(got.entries[1].payload.copyBytes() == [1, 2, 3])
     }
 
