@@ -324,7 +324,8 @@ public final class GroupLog {
             else { throw placement.malformed(first.index, "it does not follow the log") }
             before = place
         }
-        let logged = try placement.rows(for: entries, after: before)
+        var logged = try placement.rows(for: entries, after: before)
+        logged.copySparseRuns(after: tail.entry(at: before.index))
         precondition(
             (logged.last?.row.term ?? 0) <= max(self.hardState.term, hardState?.term ?? 0),
             "group \(identity.group): entries of a term that was not stored"

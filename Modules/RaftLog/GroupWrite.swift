@@ -1,7 +1,7 @@
 import Model
 import Raft
 
-/// An entry as the log keeps it: its row, and the very payload that was appended.
+/// An entry as the log keeps it: its row and its payload.
 struct LoggedEntry: Sendable {
     var row: EntryRow
     var payload: Payload

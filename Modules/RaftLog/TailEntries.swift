@@ -1,5 +1,4 @@
 import Model
-import NIOCore
 import Raft
 
 /// A log's newest entries in memory: rows without gaps up to the last one, and of most of them the
@@ -60,40 +59,10 @@ struct TailEntries {
     /// Appends entries; returns how many bytes came in.
     mutating func append(_ new: [LoggedEntry]) -> Int {
         entries.append(contentsOf: new)
-        var run = entries.count - new.count
-        while run < entries.count { run = copyIfSparse(runAt: run) }
         var bytes = 0
         for place in new.indices { bytes += new[place].heldBytes }
         heldBytes += bytes
         return bytes
-    }
-
-    /// Copies a run of batches out of their common buffer, if they fill only a small part of it.
-    ///
-    /// A batch keeps the whole request or frame that it came in, but only its own bytes count. The
-    /// rest may belong to busier logs, whose entries leave the cache much sooner. To judge each
-    /// batch alone would copy nearly all single records, which costs a quarter of their speed.
-    /// - Returns: the place behind the run.
-    private mutating func copyIfSparse(runAt start: Int) -> Int {
-        guard let first = batch(at: start) else { return start + 1 }
-        let buffer = first.bufferID
-        var (end, bytes) = (start + 1, first.count)
-        while let next = batch(at: end), next.bufferID == buffer {
-            (end, bytes) = (end + 1, bytes + next.count)
-        }
-        // Large runs cost more to copy, so they may waste more.
-        let keptBytesMax = max(512, bytes * (bytes < 32 << 10 ? 4 : 8))
-        // If the entry before the run keeps the same buffer, a copy frees nothing.
-        if first.body.storageCapacity > keptBytesMax, batch(at: start - 1)?.bufferID != buffer {
-            for place in start..<end {
-                if let own = batch(at: place)?.copied() { entries[place].payload = Payload(own) }
-            }
-        }
-        return end
-    }
-
-    private func batch(at place: Int) -> BatchPayload? {
-        entries.indices.contains(place) ? entries[place].payload.storage as? BatchPayload : nil
     }
 
     /// Cuts entries from `index` on; returns how many bytes went.

@@ -80,9 +80,10 @@ import Testing
         while let slice = read.readSlice(length: 100) {
             batches.append(try #require(BatchPayload(batch: slice)))
         }
-        try harness.append(log, term: 1, batches)
-        for index in [1, log.lastIndex] {
-            let kept = try #require(log.tail.entry(at: index)?.payload.storage as? BatchPayload)
+        let write = try harness.prepare(log, term: 1, batches)
+        try harness.submit([write])
+        for entry in [write.entries.first, log.tail.entry(at: log.lastIndex)] {
+            let kept = try #require(entry?.payload.storage as? BatchPayload)
             #expect(kept.body == batches[0].body)
             #expect(kept.body.storageCapacity == (copies ? 128 : 4_096))
         }
