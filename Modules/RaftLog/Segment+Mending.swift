@@ -16,8 +16,10 @@ extension Segment {
     ) throws(DiskError) -> [EntryRow] {
         defer { if !isDirty { closeFiles() } }
         // Somebody may have removed an open file: what is written to it then is lost.
-        for file in openFiles { try file.sync() }
-        closeFiles()
+        if openFiles.contains(where: { $0.isDisplaced }) {
+            for file in openFiles { try file.sync() }
+            closeFiles()
+        }
         var rows: [EntryRow] = []
         for entry in entries {
             precondition(entry.row.index >= first && entry.row.index <= last, "another segment's")
