@@ -52,7 +52,11 @@ extension RaftManager {
     private func readNext(from place: inout Int) -> Bool {
         let hasBalance = catchUps.hasBalance
         let (read, dropped) = catchUps.next(from: &place) { judge($0, hasBalance) }
-        for read in dropped { read.replica.log.finishRead(from: read.from, []) }
+        for read in dropped {
+            read.replica.log.finishRead(from: read.from, [])
+            // The log may have refused another read while this one held its place.
+            if !read.replica.isStopped { read.replica.retriesReads = true }
+        }
         guard let read else { return false }
         // What it really takes is known when it returns.
         catchUps.spend(read.bytes)

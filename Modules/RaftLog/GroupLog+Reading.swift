@@ -198,6 +198,15 @@ extension GroupLog: LogStorage {
         fetched.append(FetchedRange(entries: entries, first: first.index, last: last.index))
     }
 
+    /// Forgets what was read, and no longer wants entries that are being replaced.
+    ///
+    /// Earlier entries stay wanted: consensus applies nothing until their read has ended.
+    func cutReads(from index: LogIndex) {
+        fetched.removeAll()
+        wanted.removeAll { $0.from >= index }
+        for place in wanted.indices { wanted[place].to = min(wanted[place].to, index) }
+    }
+
     /// Lets go of the entries that were read from disk; they are read again if they are wanted.
     public func releaseFetched() { fetched = [] }
 

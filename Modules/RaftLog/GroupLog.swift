@@ -370,8 +370,7 @@ public final class GroupLog {
             durable = min(durable, first.index - 1)
             terms.cut(from: first.index)
             tails.remove(tail.cut(from: first.index))
-            fetched.removeAll()
-            wanted.removeAll()
+            cutReads(from: first.index)
         }
         for place in logged.indices { terms.append(logged[place].row) }
         tails.add(tail.append(logged), link)

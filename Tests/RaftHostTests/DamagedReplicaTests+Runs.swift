@@ -7,6 +7,33 @@ import Telemetry
 import Testing
 
 extension DamagedReplicaTests {
+    @Test func `a replica applies from disk when one append both cuts and commits`() throws {
+        let (cluster, former) = try cluster(30)
+        // All have ten more batches, but their leader does not hear that. Only it has the last one.
+        cluster.losesPacket = { _, to, _ in to == former.owner }
+        let text = String(repeating: "x", count: 1000)
+        for _ in 0..<10 { cluster.replica(former)?.propose(batch(text), .committed) { _ in } }
+        cluster.settle()
+        cluster.losesPacket = { from, _, _ in from == former.owner }
+        cluster.replica(former)?.propose(batch("cut"), .committed) { _ in }
+        cluster.settle()
+        cluster.kill(former)
+        try #require(cluster.waitForLeader() != nil)
+        cluster.losesPacket = { _, _, _ in false }
+        // Only repairs reach it. While it waits for them, the ten batches leave its memory.
+        cluster.loses = { $0.type == .append && $0.to == former.node && $0.commit > 0 }
+        try killAll(cluster)
+        try damage(former, ".log")
+        for host in cluster.hosts { try cluster.start(host) }
+        let replica = try #require(cluster.replica(former))
+        try #require(cluster.run { !replica.isDamaged && replica.applied == replica.commit })
+        try #require(cluster.waitForLeader() != nil)
+        try #require(!replica.log.isInMemory(replica.applied + 1))
+
+        cluster.loses = { _ in false }
+        #expect(cluster.run { former.machines[1001]?.texts.count == 40 })
+    }
+
     @Test func `many groups that ask in the same tick are all answered soon`() throws {
         let cluster = HostCluster()
         let groups = (UInt64(1001)...1040).map { RaftGroupID($0) }
