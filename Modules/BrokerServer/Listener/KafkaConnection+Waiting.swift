@@ -24,7 +24,7 @@ extension KafkaConnection {
     }
 
     /// Whether a request waits until earlier ones are answered.
-    private func waitsForEarlier(_ frame: ByteBuffer) -> Bool {
+    func waitsForEarlier(_ frame: ByteBuffer) -> Bool {
         changes.holdBack(frame) || (awaitsLongAnswer && hasLongAnswer(frame))
     }
 }

@@ -194,12 +194,11 @@ extension KafkaConnection {
         }
         countMemory()
         watch()
-        if hasFrames, mayDispatch, next.map(mayBegin) ?? true {
-            // It could go on at once, and lets others go first.
-            broker.watch.advanceLater(self)
-        } else {
-            readOn()
-        }
+        guard hasFrames, mayDispatch, next.map(waitsForEarlier) != true else { return readOn() }
+        // One look decides: before a second one, another event loop could give memory back.
+        if next != nil, lacksMemory { return broker.memory.wait(self) }
+        // It could go on at once, and lets others go first.
+        broker.watch.advanceLater(self)
     }
 
     /// Dispatches whole frames; says whether it stopped at a limit, before they ran out.

@@ -1,9 +1,11 @@
+import Dispatch
 import KafkaProtocol
 import LogCapture
 import Model
 import NIOCore
 import NIOEmbedded
 import NIOPosix
+import Synchronization
 import Testing
 
 @testable import BrokerServer
@@ -248,6 +250,30 @@ import Testing
         #expect(short.readableBytes == 0)
         #expect(short.capacity < 1024)
         #expect(long.readableBytes == 3_000)
+    }
+
+    @Test func `a request is not forgotten while another event loop gives memory back`() throws {
+        let manual = try ManualBroker()
+        let channel = try manual.connect()
+        let connection = try channel.pipeline.syncOperations.handler(type: KafkaConnection.self)
+        let limits = manual.broker.shard.shared.limits
+        let all = manual.broker.options.limits.memoryMax
+        limits.clientBytes.store(all, ordering: .relaxed)
+        manual.receive(TestClient.frame(.fetch, 11, Self.largeFetch("t")), on: channel)
+        #expect(connection.waitsForMemory)
+        let end = NIODeadline.now() + .milliseconds(50)
+        DispatchQueue.global().async {
+            while NIODeadline.now() < end {
+                limits.clientBytes.store(Bool.random() ? all : 0, ordering: .relaxed)
+            }
+        }
+        var forgotten = 0
+        while NIODeadline.now() < end {
+            (connection.waitsForMemory, connection.advancesLater) = (false, false)
+            connection.advance(dispatches: false)
+            if !connection.waitsForMemory, !connection.advancesLater { forgotten += 1 }
+        }
+        #expect(forgotten == 0)
     }
 
     @Test func `a connection keeps no long texts of its client`() throws {
