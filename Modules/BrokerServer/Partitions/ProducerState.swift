@@ -316,7 +316,10 @@ extension ProducerState {
     }
 
     /// A batch at `index` is lost: any producer that was known before may have sent it.
-    public mutating func lose(index: UInt64) { lostIndex = max(lostIndex, index) }
+    public mutating func lose(index: UInt64) {
+        lostIndex = max(lostIndex, index)
+        if overlay.first?.index == index { overlay.removeFirst() }
+    }
 
     /// A batch is committed at `index`; not a marker.
     ///

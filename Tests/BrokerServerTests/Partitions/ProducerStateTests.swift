@@ -50,6 +50,15 @@ import Testing
         #expect(state.check(batch(9, producer: 8)) == .accept)
     }
 
+    @Test func `a batch that is lost before it is applied keeps no others in flight`() {
+        var state = ProducerState()
+        state.append(batch(0), index: 1, baseOffset: 0)
+        state.append(batch(1), index: 2, baseOffset: 1)
+        state.lose(index: 1)
+        state.commit(batch(1), index: 2, baseOffset: 1)
+        #expect(state.check(batch(1)) == .duplicate(baseOffset: 1))
+    }
+
     @Test func `a repeated batch is answered with the offset that it has`() {
         let state = committed([batch(0, 10), batch(10, 5)])
         #expect(state.check(batch(0, 10)) == .duplicate(baseOffset: 100))
