@@ -20,7 +20,7 @@ final class LogUpkeep {
     /// How often a pause doubles.
     private static let doublingsMax = 6
     /// The longest pause in milliseconds.
-    private static let pauseMax: Int64 = 600_000
+    static let pauseMax: Int64 = 600_000
 
     private unowned let shard: Shard
     /// Which partition's log was looked at last.

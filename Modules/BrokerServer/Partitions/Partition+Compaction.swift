@@ -126,6 +126,8 @@ extension Partition {
         now: Int64,
         agreed: Int64? = nil
     ) -> (plan: BatchCleaner.Plan, upTo: LogIndex)? {
+        // The clock may have been set back.
+        cleaning.notBefore = min(cleaning.notBefore, now + LogUpkeep.pauseMax)
         guard let compaction, let replica, !replica.isSuspect, now >= cleaning.notBefore else {
             return nil
         }

@@ -148,6 +148,17 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a clock that is set back does not stop cleanings for days`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        let now = manual.broker.unixMilliseconds
+        partition.cleaning.notBefore = now + tenDays
+        _ = partition.cleaningDue(keysMax: 9, now: now)
+        #expect(partition.cleaning.notBefore == now + LogUpkeep.pauseMax)
+    }
+
     @Test func `what a broker whose clock is behind stores does not look old`() async throws {
         let nineDays = tenDays / 10 * 9
         let broker = try await start(lead: tenDays, [ConfigEntry("delete.retention.ms", "0")])
