@@ -179,6 +179,9 @@ final class FetchSession {
     /// How many partitions each of its fetches looks at.
     var partitionCount: Int { entries.count }
 
+    /// For how many partitions it holds memory.
+    var capacity: Int { max(places.capacity, entries.capacity, order.capacity) }
+
     /// What is wanted of each partition, in the order of the answer.
     var wanted: some Sequence<(Wanted, FetchedTopic)> {
         order.lazy.map { [entries] in (entries[$0].wanted, entries[$0].topic) }

@@ -15,7 +15,7 @@ struct ResponseOrder {
     /// The number of the first slot that is still held.
     private var first: UInt64 = 0
     /// Whether `slots` has grown so much that its memory is given back once it is empty.
-    private var isLarge = false
+    private(set) var isLarge = false
 
     /// The number of requests whose answers have not been released.
     var count: Int { slots.count }

@@ -128,6 +128,21 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the memory of forgotten partitions is given back`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        let many = (Int32(0)..<500).map { ($0, Int64(0)) }
+        let session = try await Self.fetch(client, Self.request(0, 0, many)).session
+        let fewer = Self.request(session, 1, forgets: Array(Int32(1)..<500))
+        #expect(try await Self.fetch(client, fewer).session == session)
+        let capacities = try await broker.reference.run { broker -> [Int] in
+            broker.clients.connections.values.compactMap { $0.fetchSession?.capacity }
+        }
+        #expect(capacities.count == 1 && capacities[0] <= 16)
+        try await broker.stop()
+    }
+
     @Test func `names that no topic can have are not kept`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")

@@ -40,6 +40,20 @@ import Testing
         #expect(order.release().map(number) == 3)
     }
 
+    @Test func `many slots are given back after the last answer, and numbers go on`() {
+        var order = ResponseOrder()
+        let slots = (0..<2_000).map { _ in order.open() }
+        for slot in slots.dropLast() { order.fill(slot, nil) }
+        #expect(order.release().map(number) == nil)
+        #expect(order.isLarge && order.count == 1)
+        order.fill(slots[1_999], answer(1))
+        #expect(order.release().map(number) == 1)
+        #expect(order.release().map(number) == nil)
+        #expect(!order.isLarge)
+        let next = order.open()
+        #expect(next == 2_000)
+    }
+
     @Test func `all answers that are ready can be taken out at once`() {
         var order = ResponseOrder()
         let slots = (0..<4).map { _ in order.open() }
