@@ -58,10 +58,11 @@ extension RaftManager {
             if !read.replica.isStopped { read.replica.retriesReads = true }
         }
         guard let read else { return false }
-        // What it really takes is known when it returns.
-        catchUps.spend(read.bytes)
+        // What it really takes is known when it returns. One that goes without a balance is free:
+        // all other replicas would wait until the debt for a whole log is paid.
+        if hasBalance { catchUps.spend(read.bytes) }
         self.read(read) { [self] bytes in
-            catchUps.spend(bytes - read.bytes)
+            if hasBalance { catchUps.spend(bytes - read.bytes) }
             metrics.catchUpBytes.add(bytes)
             if catchUps.count > 0, !catchUps.isBlocked { readForCatchUps() }
         }

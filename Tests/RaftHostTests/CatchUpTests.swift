@@ -142,6 +142,21 @@ import Testing
         #expect(lag.cluster.run(ticks: 30) { isDone })
     }
 
+    @Test func `what was sent beyond the budget holds nobody up later`() throws {
+        let lag = try Lag(batches: 200, bytesPerTick: 1 << 10)
+        let leader = try #require(lag.cluster.replica(lag.leader))
+        lag.cluster.kill(lag.other)
+        for _ in 0..<5 {
+            leader.propose(batch(String(repeating: "x", count: 1 << 10)), .committed) { _ in }
+        }
+        try lag.cluster.start(lag.late)
+        #expect(lag.cluster.run(ticks: 40) { lag.count == 205 })
+        #expect(leader.isFarBehind(lag.other.node))
+        try lag.cluster.start(lag.other)
+        // To pay for the late one would take 200 ticks.
+        #expect(lag.cluster.run(ticks: 40) { !leader.isFarBehind(lag.other.node) })
+    }
+
     @Test func `nothing is read for a lane that is full`() throws {
         let lag = try Lag(batches: 50)
         lag.cluster.fullCatchUps = [lag.late.owner]
