@@ -336,7 +336,7 @@ import Testing
             try await first.on { parts in
                 parts.transport.send(1001, lost, chain: nil, on: .live)
                 parts.transport.flush()
-                #expect(parts.transport.queuedBytes(of: 2) < 1000)
+                #expect(parts.transport.queuedBytes(of: 2) == 0)
             }
         }
         try await eventually("the group is told") {

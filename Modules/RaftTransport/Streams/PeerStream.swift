@@ -127,6 +127,8 @@ final class PeerStream {
         switch state {
         case .idle:
             open()
+            // Without an address it pauses, and nobody would send or drop what is queued then.
+            if case .pausing = state { return .notConnected }
             return nil
         case .opening:
             let limit = min(
