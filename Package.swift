@@ -18,13 +18,19 @@ let settings: [SwiftSetting] = [
 /// three times as long.
 let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(configuration: .debug))]
 
+/// The plain `Tools/check` would need longer to optimise these than it would save in their tests.
+let coldIfQuick = [
+    "BrokerServer", "KafkaProtocol", "Metadata", "InterBroker", "RaftTransport", "Security", "TLS",
+    "ActivityLog",
+]
+
 /// The modules that are not on the way of a record through a broker.
-let coldModules: Set = [
+let coldModules = Set([
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
     "ControllerAssembly", "BrokerAssembly", "Controller", "InterBrokerProtocol", "ClusterHarness",
     "Captures", "Cryptography",
-]
+]).union(Context.environment["MARTLET_QUICK"] == "1" ? coldIfQuick : [])
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
 func module(_ name: String, _ dependencies: Imports = [], exclude: [String] = []) -> Target {
@@ -344,7 +350,7 @@ let testTargets: [Target] = [
         ["ClusterHarness"],
         exclude: ["golden.txt", "make_golden.py", "oracle.py"]
     ),
-    tests("InterBrokerProtocol", ["Captures"]),
+    tests("InterBrokerProtocol", ["Captures", "TestBuild"]),
     tests("Systemd", exclude: ["lab"]),
     tests("ActivityLog", [logging]),
     tests("TopVerb"),
@@ -356,7 +362,7 @@ let testTargets: [Target] = [
     tests("Activator", ["LogCapture"]),
     tests("RaftHost", counting + ["RecordBatch", "LogCapture", nioEmbedded]),
     tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS"]),
-    tests("Controller", ["LogCapture"]),
+    tests("Controller", ["LogCapture", "TestBuild"]),
     tests("BrokerServer", counting + ["LogCapture", "Captures", "Certificates", nioEmbedded]),
     tests("Console", ["Certificates"]),
     tests("DaemonAssembly", ["Certificates", "LogCapture"]),
@@ -378,7 +384,7 @@ let testTargets: [Target] = [
         ],
         exclude: ["README.md"]
     ),
-    tests("Simulation"),
+    tests("Simulation", ["TestBuild"]),
     // Not of one module: the laws of the house.
     suite("Tidy"),
     .testTarget(name: "CompilerTests", swiftSettings: settings),
@@ -410,7 +416,7 @@ let slowTests: [Target] = [
     suite("Client", ["ClusterHarness"], exclude: ["README.md", "scripts", "java", "go"]),
     .testTarget(
         name: "AttackTests",
-        dependencies: decoders + ["ClusterHarness"],
+        dependencies: decoders + ["ClusterHarness", "TestBuild"],
         path: "Tests/AttackTests",
         exclude: ["README.md", "Decoders/Fuzzer.swift"],
         swiftSettings: settings

@@ -2,6 +2,7 @@ import ClusterHarness
 import InterBrokerProtocol
 import Model
 import NIOCore
+import TestBuild
 import Testing
 
 /// Bytes from outside never end a daemon, never fill its memory, and never shut others out.
@@ -17,8 +18,8 @@ struct AttackTests {
     /// The numbers of the frames for each port.
     static let frames: Range<Int> = {
         if let one = Places.setting("MARTLET_FRAME").flatMap({ Int($0) }) { return one..<one + 1 }
-        let isLong = Places.setting("MARTLET_ALL") == "1"
-        return 0..<Places.count("MARTLET_FRAMES", default: isLong ? 1_000_000 : 20_000)
+        let count = TestSize.pick(quick: 5_000, usual: 20_000, all: 1_000_000)
+        return 0..<Places.count("MARTLET_FRAMES", default: count)
     }()
 
     @Test func `to the port of Kafka clients`() async throws {

@@ -1,12 +1,12 @@
 import Captures
-import ClusterHarness
+import TestBuild
 import Testing
 
 /// The fuzz targets without a fuzzer: right inputs are understood, spoilt ones survived.
 @Suite("Decoders of what comes from outside")
 struct DecoderTests {
     /// For each target; a fuzzer finds what takes more.
-    private static let inputs = Places.setting("MARTLET_ALL") == "1" ? 50_000 : 2_000
+    private static let inputs = TestSize.pick(quick: 200, usual: 2_000, all: 50_000)
 
     @Test(arguments: FuzzTarget.all.map(\.name))
     func `every seed is understood, and nothing that is made of them ends the process`(

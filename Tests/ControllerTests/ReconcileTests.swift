@@ -3,6 +3,7 @@ import InterBrokerProtocol
 import LogCapture
 import Metadata
 import Model
+import TestBuild
 import Testing
 
 @testable import Controller
@@ -177,7 +178,7 @@ import Testing
         #expect(world.capture.texts.contains { $0.contains("another data directory") })
     }
 
-    @Test(arguments: 1...25)
+    @Test(arguments: UInt64(1)...(TestSize.isQuick ? 5 : 25))
     func `whatever fails in between, brokers end with exactly what the metadata says`(
         seed: UInt64
     ) async throws {

@@ -2,6 +2,7 @@ import Captures
 import InterBrokerProtocol
 import Model
 import NIOCore
+import TestBuild
 import Testing
 
 /// Texts that a decoder must survive, whoever sends them.
@@ -64,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `a hundred thousand damaged requests are survived`() throws {
+    @Test func `many damaged requests are survived`() throws {
         var random = Drawn(state: 8)
         var texts: [[UInt8]] = []
         for sample in Samples.all { texts.append(try text(sample)) }
@@ -72,7 +73,7 @@ import Testing
             "[", "{", "]", "}", "\"", "\\", "\\u", "\\ud800", "1e999", "-", ":", ",", "0",
         ]
         .map { Array($0.utf8) }
-        for _ in 0..<100_000 {
+        for _ in 0..<(TestSize.isQuick ? 10_000 : 100_000) {
             var bytes = texts.randomElement(using: &random) ?? []
             for _ in 0..<Int.random(in: 1...4, using: &random) {
                 let place = Int.random(in: 0..<bytes.count, using: &random)

@@ -3,6 +3,7 @@ import Glibc
 import Model
 import Raft
 import RecordBatch
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -345,7 +346,7 @@ import Testing
         var failures = 0
         for path in files {
             let size = try #require(harness.files.contents(of: path)).count
-            for place in stride(from: 0, to: size, by: PowerLossTests.runsAll ? 1 : 13) {
+            for place in stride(from: 0, to: size, by: TestSize.isAll ? 1 : 13) {
                 let copy = harness.files.copy()
                 copy.flipBit(of: path, at: place * 8 + place % 8)
                 let again = try Harness(copy)

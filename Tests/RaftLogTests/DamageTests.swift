@@ -2,6 +2,7 @@ import Disk
 import Model
 import NIOCore
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -33,12 +34,11 @@ import Testing
         }
     }
 
-    /// Every `count`th of a range; all of them with `MARTLET_ALL=1`.
+    /// Every `count`th of a range, in a run of the usual size.
     static func some(_ range: Range<Int>, each count: Int) -> [Int] {
-        Array(stride(from: range.lowerBound, to: range.upperBound, by: runsAll ? 1 : count))
+        let step = TestSize.pick(quick: 3 * count, usual: count, all: 1)
+        return Array(stride(from: range.lowerBound, to: range.upperBound, by: step))
     }
-
-    static var runsAll: Bool { PowerLossTests.runsAll }
 
     /// Two groups and some frames; the directory is left as a killed process leaves it.
     static func sample(writes: Int = 8, bytes: Int = 150) throws -> Sample {

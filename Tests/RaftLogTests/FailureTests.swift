@@ -2,6 +2,7 @@ import Disk
 import Glibc
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -28,7 +29,7 @@ import Testing
     ) throws {
         let sound = Harness.newFiles()
         _ = try run(sound, seed: 31)
-        let step = PowerLossTests.runsAll ? 1 : 2
+        let step = TestSize.isAll ? 1 : 2
         for call in stride(from: 0, to: sound.changeCount - 2, by: step) {
             let files = Harness.newFiles(isLogging: true)
             files.fail(skip: call, code: code)

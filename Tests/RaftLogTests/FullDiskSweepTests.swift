@@ -2,6 +2,7 @@ import Disk
 import Glibc
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -39,7 +40,7 @@ import Testing
 
     // MARK: Seeded runs
 
-    static let seeds = 0..<Fault.all.count * (PowerLossTests.runsAll ? 20 : 1)
+    static let seeds = 0..<Fault.all.count * (TestSize.isAll ? 20 : 1)
 
     /// A run whose disk has just become full.
     private func filled(seed: Int) throws -> Scenario {
@@ -88,7 +89,7 @@ import Testing
         #expect(try useKeptEnd(sound))
         #expect(sound.harness.failure.value == nil)
         let calls = sound.harness.files.changeCount - before
-        for call in stride(from: 0, through: calls, by: PowerLossTests.runsAll ? 1 : 2) {
+        for call in stride(from: 0, through: calls, by: TestSize.pick(quick: 7, usual: 2, all: 1)) {
             let comment = "call \(call), seed \(seed), \(fault)"
             do { try crash(call, fault, seed: seed, comment) } catch {
                 Issue.record("\(comment): \(error)")
@@ -222,7 +223,7 @@ import Testing
         let calls = sound.files.changeCount - before
         for call in 0...calls {
             for (number, fault) in Fault.all.enumerated()
-            where PowerLossTests.runsAll || (call + number) % 2 == 0 {
+            where TestSize.isAll || (call + number) % 2 == 0 {
                 let comment = "call \(call), \(way), \(fault)"
                 do { try interrupt(way, at: call, by: fault, comment) } catch {
                     Issue.record("\(comment): \(error)")

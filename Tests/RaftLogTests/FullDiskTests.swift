@@ -3,6 +3,7 @@ import Glibc
 import Model
 import NIOCore
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -314,7 +315,7 @@ import Testing
         let first = Scenario(try Harness(sound, options: PowerLossTests.options), seed: 31)
         try first.run(FailureTests.actions)
         var postponed = 0
-        for call in stride(from: 0, to: sound.changeCount - 2, by: PowerLossTests.runsAll ? 1 : 2) {
+        for call in stride(from: 0, to: sound.changeCount - 2, by: TestSize.isAll ? 1 : 2) {
             let files = Harness.newFiles(isLogging: true)
             files.fail(skip: call, code: ENOSPC)
             let harness = try? Harness(files, options: PowerLossTests.options)

@@ -1,7 +1,7 @@
 import Disk
-import Glibc
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -11,7 +11,6 @@ import Testing
 /// Every recovery is followed by more of the run, by a second loss and by a second recovery.
 /// `MARTLET_ALL=1` takes many more seeds and every call.
 @Suite struct PowerLossTests {
-    static let runsAll = getenv("MARTLET_ALL") != nil
     static let actions = 90
 
     /// Sizes so small that files are full, segments roll and the writer waits for them after a few
@@ -74,7 +73,7 @@ import Testing
     }
 
     static let runs: [Run] = {
-        let seeds: ClosedRange<UInt64> = runsAll ? 1...20 : 1...1
+        let seeds: ClosedRange<UInt64> = TestSize.isAll ? 1...20 : 1...1
         return Kind.allCases.flatMap { kind in
             seeds.flatMap { seed in
                 [Run(kind: kind, seed: seed), Run(kind: kind, seed: 100 + seed, refers: true)]
@@ -111,10 +110,11 @@ import Testing
     @Test(arguments: runs)
     func `nothing acknowledged is lost and nothing deleted comes back`(run: Run) throws {
         let calls = try callCount(run)
-        for call in 3...calls {
+        let cuts = Array(stride(from: 3, through: calls, by: TestSize.isQuick ? 5 : 1))
+        for call in cuts {
             do { try crash(call, run) } catch { Issue.record("call \(call), \(run): \(error)") }
         }
-        print("cut at \(calls - 2) calls, \(run)")
+        print("cut at \(cuts.count) calls, \(run)")
     }
 
     @Test(arguments: Kind.allCases, [false, true])
@@ -125,7 +125,7 @@ import Testing
         let run = Run(kind: kind, seed: 21, refers: refers)
         let calls = try callCount(run)
         var cuts = 0
-        for call in stride(from: 10, through: calls, by: Self.runsAll ? 5 : 60) {
+        for call in stride(from: 10, through: calls, by: TestSize.isAll ? 5 : 60) {
             guard let scenario = try cut(at: call, run) else { continue }
             let files = scenario.harness.files
             let whole = files.copy()

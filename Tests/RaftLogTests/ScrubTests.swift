@@ -1,6 +1,7 @@
 import Disk
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -68,7 +69,7 @@ import Testing
         let harness = try started()
         let path = try path(".log", harness)
         let bytes = try #require(harness.files.contents(of: path))
-        for place in stride(from: 0, to: 900, by: PowerLossTests.runsAll ? 1 : 37) {
+        for place in stride(from: 0, to: 900, by: TestSize.isAll ? 1 : 37) {
             harness.files.flipBit(of: path, at: place * 8 + place % 8)
             let found = try scrub(harness, bytesMax: 250).findings
             guard case .damage(.entryDamaged(let damage)) = found.first else {
@@ -178,7 +179,7 @@ import Testing
         let path = try path(".entries", harness)
         let bytes = try #require(harness.files.contents(of: path))
         let end = 128 + 10 * 64
-        for place in stride(from: 0, to: end, by: PowerLossTests.runsAll ? 1 : 23) {
+        for place in stride(from: 0, to: end, by: TestSize.isAll ? 1 : 23) {
             harness.files.flipBit(of: path, at: place * 8 + place % 8)
             let found = try scrub(harness).findings
             guard case .mended(let entry) = found.first else {

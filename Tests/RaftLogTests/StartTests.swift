@@ -2,6 +2,7 @@ import Disk
 import Glibc
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import RaftLog
@@ -71,8 +72,7 @@ import Testing
         refers: Bool
     ) throws {
         var cuts = 0
-        let runsAll = PowerLossTests.runsAll
-        for seed in 51...(runsAll ? 60 : 51) as ClosedRange<UInt64> {
+        for seed in 51...(TestSize.isAll ? 60 : 51) as ClosedRange<UInt64> {
             let run = PowerLossTests.Run(kind: kind, seed: seed, refers: refers)
             let count = try PowerLossTests().callCount(run)
             let harness = try Harness(options: run.options)
@@ -81,12 +81,16 @@ import Testing
             try scenario.run(PowerLossTests.actions)
             harness.files.restart(after: kind.loss(seed))
             let some = try calls(harness.files, run)
-            for first in stride(from: some.lowerBound, to: some.upperBound, by: runsAll ? 1 : 3) {
+            for first in stride(
+                from: some.lowerBound,
+                to: some.upperBound,
+                by: TestSize.isAll ? 1 : 3
+            ) {
                 let once = harness.files.copy()
                 cut(once, at: first, run)
                 once.restart(after: kind.loss(UInt64(first)))
                 let left = try calls(once, run)
-                let step = max(1, left.count / (runsAll ? 20 : 4))
+                let step = max(1, left.count / (TestSize.isAll ? 20 : 4))
                 for second in stride(from: left.lowerBound, to: left.upperBound, by: step) {
                     let twice = once.copy()
                     cut(twice, at: second, run)

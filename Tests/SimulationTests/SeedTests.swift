@@ -1,17 +1,14 @@
 import Foundation
 import RaftModel
 import Simulation
+import TestBuild
 import Testing
 
 /// Whole clusters in one thread, from seeds.
 @Suite struct SeedTests {
     /// `MARTLET_SEEDS` sets another number of runs, `MARTLET_STEPS` another length.
-    static let seeds = number("MARTLET_SEEDS", 200)
-    static let steps = number("MARTLET_STEPS", 20_000)
-
-    private static func number(_ name: String, _ standard: Int) -> Int {
-        ProcessInfo.processInfo.environment[name].flatMap(Int.init) ?? standard
-    }
+    static let seeds = Int(TestSize.number("MARTLET_SEEDS") ?? (TestSize.isQuick ? 50 : 200))
+    static let steps = Int(TestSize.number("MARTLET_STEPS") ?? 20_000)
 
     /// Half of the runs are held to the model, too: these take nearly twice as long.
     private static func watch(_ seed: UInt64) -> Watch { seed % 2 == 0 ? .both : .checker }

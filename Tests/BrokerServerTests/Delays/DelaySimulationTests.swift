@@ -1,12 +1,12 @@
 import Captures
 import Disk
-import Glibc
 import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
 import RaftHost
 import RaftLog
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -188,7 +188,7 @@ private final class DelaySimulation: SimulatedCluster {
 }
 
 @Suite struct DelaySimulationTests {
-    @Test(arguments: UInt64(1)...(getenv("MARTLET_ALL") == nil ? 3 : 100))
+    @Test(arguments: UInt64(1)...TestSize.pick(quick: 1, usual: 3, all: 100))
     func `over fail-overs each message comes once, and never early`(seed: UInt64) throws {
         let violation = try DelaySimulation(seed: seed).run()
         #expect(violation == nil)

@@ -159,7 +159,7 @@ import Testing
 
     private func median(_ counts: [Int]) -> Int { counts.sorted()[counts.count / 2] }
 
-    @Test(.enabled(if: TestBuild.isOptimised))
+    @Test(.enabled(if: TestBuild.isBrokerOptimised))
     func `a steady produce asks at most three times for heap memory`() throws {
         let manual = try ManualBroker()
         manual.createTopic("t")
@@ -184,7 +184,7 @@ import Testing
         #expect(counts.reduce(0, +) <= 3 * counts.count + counts.count / 10)
     }
 
-    @Test(.enabled(if: TestBuild.isOptimised))
+    @Test(.enabled(if: TestBuild.isBrokerOptimised))
     func `an answer to a produce asks for none`() throws {
         let manual = try ManualBroker()
         let client = try manual.connect()

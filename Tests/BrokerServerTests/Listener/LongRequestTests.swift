@@ -434,7 +434,7 @@ import Testing
 
     /// A handler that is given more than `itemsMax`, or a part with more than `partItemsMax`, gets
     /// an error when it reads the request: that every name is answered shows that none is.
-    @Test(arguments: ApiKey.allCases)
+    @Test(.disabled(if: TestSize.isQuick, "takes minutes"), arguments: ApiKey.allCases)
     func `100,000 names do not keep the loop from others`(api: ApiKey) async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()

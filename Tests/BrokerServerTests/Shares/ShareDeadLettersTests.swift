@@ -83,7 +83,7 @@ import Testing
     }
 
     /// Millions of headers fit into a small compressed batch, and would take gigabytes when read.
-    @Test(.enabled(if: TestBuild.isOptimised))
+    @Test(.enabled(if: TestBuild.isBrokerOptimised))
     func `the headers of a record that no letter can hold are not read`() {
         let header = Record.Header(key: [1], value: [UInt8](repeating: 2, count: 450))
         let many = [Record.Header](repeating: header, count: 20_000)

@@ -1,21 +1,17 @@
-import Foundation
+import TestBuild
 import Testing
 
 /// Share groups of whole simulated clusters, from seeds.
 ///
 /// `MARTLET_SHARE_SEEDS` sets another number of runs, `MARTLET_SHARE_SEED` the first.
 @Suite struct ShareSimulationTests {
-    private static func number(_ name: String, _ standard: UInt64) -> UInt64 {
-        ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } ?? standard
-    }
-
     /// Within how many seeds each defect must show.
     private static let sabotagedSeedsMax: UInt64 = 20
 
     @Test func `no seed breaks a promise of share groups`() throws {
-        let first = Self.number("MARTLET_SHARE_SEED", 1)
-        let isLong = ProcessInfo.processInfo.environment["MARTLET_ALL"] == "1"
-        let count = Self.number("MARTLET_SHARE_SEEDS", isLong ? 200 : 3)
+        let first = TestSize.number("MARTLET_SHARE_SEED") ?? 1
+        let count =
+            TestSize.number("MARTLET_SHARE_SEEDS") ?? TestSize.pick(quick: 1, usual: 3, all: 200)
         var (records, deliveries, letters) = (0, 0, 0)
         for seed in first..<first + count {
             let simulation = try ShareSimulation(seed: seed)

@@ -1,21 +1,18 @@
-import Foundation
+import TestBuild
 import Testing
 
 /// Transactions of whole simulated clusters, from seeds.
 ///
 /// `MARTLET_TRANSACTION_SEEDS` sets another number of runs, `MARTLET_TRANSACTION_SEED` the first.
 @Suite struct TransactionSimulationTests {
-    private static func number(_ name: String, _ standard: UInt64) -> UInt64 {
-        ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } ?? standard
-    }
-
     /// Within how many seeds each defect must show.
     private static let sabotagedSeedsMax: UInt64 = 20
 
     @Test func `no seed breaks a promise of transactions`() throws {
-        let first = Self.number("MARTLET_TRANSACTION_SEED", 1)
-        let isLong = ProcessInfo.processInfo.environment["MARTLET_ALL"] == "1"
-        let count = Self.number("MARTLET_TRANSACTION_SEEDS", isLong ? 300 : 6)
+        let first = TestSize.number("MARTLET_TRANSACTION_SEED") ?? 1
+        let count =
+            TestSize.number("MARTLET_TRANSACTION_SEEDS")
+            ?? TestSize.pick(quick: 1, usual: 6, all: 300)
         var (begun, committed) = (0, 0)
         for seed in first..<first + count {
             let simulation = try TransactionSimulation(seed: seed)

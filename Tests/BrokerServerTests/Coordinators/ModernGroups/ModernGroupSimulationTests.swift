@@ -1,7 +1,7 @@
-import FoundationEssentials
 import KafkaProtocol
 import Model
 import NIOCore
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -256,8 +256,7 @@ private final class GroupSimulation {
 
 @Suite struct ModernGroupSimulationTests {
     @Test func `no partition has two readers, and each has one in the end`() throws {
-        let isLong = ProcessInfo.processInfo.environment["MARTLET_ALL"] == "1"
-        let seeds: UInt64 = isLong ? 600 : 25
+        let seeds: UInt64 = TestSize.pick(quick: 5, usual: 25, all: 600)
         var (upgrades, downgrades) = (0, 0)
         for seed in 0..<seeds {
             let simulation = GroupSimulation(seed: seed)
