@@ -134,8 +134,12 @@ extension ClusterController {
             }
             return own.map { ReplicaReference(group: partition.info.group, node: $0.node) }
         }
-        // These groups may continue in lower terms than the reported ones.
-        let groups = Set(partitions.map(\.info.group))
+        // These groups may continue in lower terms than the reported ones. The leader of one that
+        // goes on without this broker is kept: it would not report itself again.
+        let dependent = partitions.filter { partition in
+            !partition.info.canHaveLeader(isLive: { $0.broker != id && metadata.isAt($0) })
+        }
+        let groups = Set(dependent.map(\.info.group))
         for group in groups.subtracting(replaced.map(\.group)) {
             leaderState?.leaders.forget(group)
         }

@@ -153,6 +153,24 @@ import Testing
         #expect(world.log.commands.allSatisfy { $0.level == 1 })
     }
 
+    @Test func `a leader that needs no accepted copy stays known`() async throws {
+        let world = try await newWorld()
+        for id: Int32 in 1...3 { try await register(id, world, session: 1, found: 5) }
+        try await world.lose(3)
+        let creation = TopicCreation(
+            name: try name("orders"),
+            topicID: TopicID(UniqueID(high: 1, low: 1)),
+            assignments: [[1, 2, 3]],
+            configs: TopicConfigs([])
+        )
+        _ = try await world.log.propose(.createTopic(creation))
+        try await world.settle { world.log.store.metadata.startedReplicas(on: 1).count == 1 }
+        try await world.reportLeaders()
+        try await register(3, world, session: 2, found: 3, acceptance: 1) { $0.isAccepted = true }
+        let leaders = await world.controller.reportedLeaders()
+        #expect(leaders.map(\.node) == [NodeID(owner: 1, incarnation: 1)])
+    }
+
     @Test func `an accepted copy is filled from the others where they are a majority`()
         async throws
     {
