@@ -78,6 +78,8 @@ public struct TopicConfig: Equatable, Sendable {
         let isLegal =
             switch rule {
             case .integer(let range): Int64(value).map { range.contains($0) } ?? false
+            // `Double` reads only up to a zero byte.
+            case .ratio where value.utf8.contains(0): false
             case .ratio: Double(value).map { (0...1).contains($0) } ?? false
             case .oneOf(let texts): texts.contains(value)
             case .someOf(let texts): Self.isList(value, of: texts)

@@ -20,6 +20,7 @@ import Testing
         #expect(TopicConfig.cleanupPolicy.refusal(of: "delete,compact") == nil)
         #expect(TopicConfig.cleanupPolicy.refusal(of: "delete,") != nil)
         #expect(TopicConfig.minCleanableDirtyRatio.refusal(of: "1.5") != nil)
+        #expect(TopicConfig.minCleanableDirtyRatio.refusal(of: "0.5\0junk") != nil)
         #expect(TopicConfig.retentionMs.refusal(of: "-1") == nil)
         #expect(
             TopicConfig.refusal(of: TopicConfigs([ConfigEntry("retention.years", "1")]))
