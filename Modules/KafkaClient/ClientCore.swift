@@ -87,6 +87,8 @@ final class ClientCore {
             links[address] = .open(connection)
             connection.onClose = { [self, unowned connection] in
                 links[address] = nil
+                // It may take every connection and close it, so the others are asked first now.
+                bootstrap = bootstrap.filter { $0 != address } + bootstrap.filter { $0 == address }
                 if connection.wasLeftAlone { doubtful.insert(address) }
             }
         case .failure(let error):
@@ -188,9 +190,7 @@ final class ClientCore {
 
     /// Closes the connection to a broker that knows no cluster; the others are asked first now.
     func leave(_ connection: BrokerConnection) -> KafkaClientError {
-        let address = connection.address
-        bootstrap = bootstrap.filter { $0 != address } + bootstrap.filter { $0 == address }
-        let error = KafkaClientError.noCluster(address: address.description)
+        let error = KafkaClientError.noCluster(address: connection.address.description)
         connection.fail(error)
         return error
     }

@@ -122,6 +122,21 @@ import Testing
         for broker in [member, stranger] { await broker.stop() }
     }
 
+    @Test func `a broker that tells its versions and then closes is passed over`() async throws {
+        let (member, closing) = (try await FakeBroker.start(), try await FakeBroker.start())
+        await member.create("orders", partitions: 1)
+        await closing.with { $0.mischief = { api, _ in api == .metadata ? .drop : .none } }
+        var options = ClientOptions()
+        options.retryPause = .milliseconds(5)
+        options.deadline = .seconds(10)
+        let client = ClusterClient(bootstrap: [closing.address, member.address], options: options)
+        #expect(try await client.describe(topics: nil).topics.map(\.name) == ["orders"])
+        let asked = await closing.with { $0.requests[.metadata, default: 0] }
+        #expect(asked <= 1)
+        await client.close()
+        for broker in [member, closing] { await broker.stop() }
+    }
+
     @Test func `where no leader can be asked, nobody knows who is in sync`() async throws {
         let (broker, client) = try await Self.setUp()
         #expect(
