@@ -54,6 +54,8 @@ public final class MetadataStore: Sendable {
         var disk = ClusterHealth.Disk.roomy
         var hasHangingWrites = false
         var configured: [InterBrokerTarget] = []
+        /// By controller: how many of its addresses were given out to be tried.
+        var attempts: [Int32: Int] = [:]
         /// The oldest version first.
         var pages: [(version: MetadataVersion, texts: [String])] = []
 
@@ -157,6 +159,18 @@ public final class MetadataStore: Sendable {
             }
             return addresses
         }
+    }
+
+    /// The address at which to try a controller now: each of its known ones in turn.
+    public func nextAddress(of id: ControllerID) -> String? {
+        let known = addresses(of: id)
+        guard known.count > 1 else { return known.first }
+        let attempt = state.withLock { state -> Int in
+            let attempt = state.attempts[id.rawValue] ?? 0
+            state.attempts[id.rawValue] = attempt + 1
+            return attempt
+        }
+        return known[attempt % known.count]
     }
 
     /// Where the cluster knows a daemon to be; its requests must come from there.

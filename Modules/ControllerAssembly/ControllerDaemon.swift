@@ -11,7 +11,6 @@ import RaftHost
 import RaftLog
 import RaftTransport
 public import Settings
-import Synchronization
 
 /// The parts of controllerd, and the steps that start and stop them.
 ///
@@ -117,17 +116,10 @@ public final class ControllerDaemon: Sendable {
     }
 
     private func connect(_ manager: RaftManager) -> StreamTransport {
-        // Where the metadata and the settings differ, both addresses are tried in turn.
-        let attempts = Atomic<Int>(0)
-        return common.connect(
+        common.connect(
             manager,
             clusterID: { [store] in store.clusterID },
-            addressOf: { [store] peer in
-                let addresses = store.addresses(of: ControllerID(peer))
-                guard addresses.count > 1 else { return addresses.first }
-                let attempt = attempts.wrappingAdd(1, ordering: .relaxed).oldValue
-                return addresses[attempt % addresses.count]
-            }
+            addressOf: { [store] in store.nextAddress(of: ControllerID($0)) }
         )
     }
 

@@ -64,6 +64,16 @@ import Testing
         world.log.store.metadata.controllerReplicas
     }
 
+    @Test func `two controllers that are called in turn are each tried at all addresses`() {
+        let store = MetadataStore()
+        let ids: [Int32] = [2, 3]
+        let new = ids.map { InterBrokerTarget(id: $0, address: "new\($0):1") }
+        let old = ids.map { InterBrokerTarget(id: $0, address: "old\($0):1") }
+        store.setConfigured(new + old)
+        let tried = (ids + ids).compactMap { store.nextAddress(of: ControllerID($0)) }
+        #expect(tried == ["new2:1", "new3:1", "old2:1", "old3:1"])
+    }
+
     @Test func `one controller becomes three, and asking twice does no harm`() async throws {
         let world = try await founded([1])
         for id: Int32 in [2, 3] {
