@@ -190,6 +190,7 @@ public struct DaemonRunner: Sendable {
                     LogLines.failed(name, failure, logger)
                 }
                 if failed == nil { LogLines.stopped(name, logger) }
+                supervisor.enter(.ended(failed?.reason ?? "stopped"))
                 return failed?.status ?? .success
             }
         }

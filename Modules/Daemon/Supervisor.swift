@@ -9,12 +9,14 @@ enum DaemonPhase: Equatable, Sendable {
     /// Asked to stop, and serving on until this does not speak against it any more.
     case waitingToStop(String)
     case stopping(String)
+    /// The last words, which `systemctl status` shows until the next start.
+    case ended(String)
 
     /// Whether clients are answered, and every part must go on.
     var isAnswering: Bool {
         switch self {
         case .serving, .waitingToStop: true
-        case .starting, .stopping: false
+        case .starting, .stopping, .ended: false
         }
     }
 }
@@ -179,6 +181,7 @@ final class Supervisor: Sendable {
             return "starting: \(name)" + (progress.lastStep.map { ": \($0)" } ?? "")
         case .waitingToStop(let obstacle): return "waits to stop: \(obstacle)"
         case .stopping(let name): return "stopping: \(name)"
+        case .ended(let words): return words
         case .serving:
             var text = status()
             if let note = state.note { text += "; \(note)" }

@@ -31,6 +31,7 @@ import Testing
         )
         #expect(recorder.events.contains("STATUS=starting: groups"))
         #expect(recorder.events.contains("STATUS=stopping: groups"))
+        #expect(recorder.events.contains("STATUS=stopped"))
     }
 
     @Test func `a start that fails stops what had started and gives the error's status`() async {
@@ -46,6 +47,7 @@ import Testing
         #expect(!story.contains("listener stopped"))
         #expect(!story.contains { $0.hasPrefix("READY=1") })
         #expect(story.contains("critical: testd ends with status 74: disk broken"))
+        #expect(recorder.events.contains("STATUS=disk broken"))
         #expect(story.contains("log stopped"))
     }
 
