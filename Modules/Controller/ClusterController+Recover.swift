@@ -168,7 +168,8 @@ extension ClusterController {
         } catch {
             throw RequestFailure(.requestTimedOut, "broker \(broker.id) did not go on: \(error)")
         }
-        LogLines.partitionRecovered(best, of: info, logger)
+        guard let partition = store.metadata.partition(info.group) else { return }
+        LogLines.partitionRecovered(best, of: partition, logger)
     }
 
     /// Lets a partition begin again without records, unless a copy of it may still be used.

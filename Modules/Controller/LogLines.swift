@@ -345,16 +345,17 @@ enum LogLines {
 
     static func partitionRecovered(
         _ copy: PartitionCopy,
-        of info: PartitionInfo,
+        of partition: HostedPartition,
         _ logger: Logger
     ) {
         let end = copy.state?.endOffset ?? 0
         logger.warning(
             """
-            Raft group \(info.group) continues on broker \(copy.node.broker) alone, as an operator \
-            has asked. Records from offset \(end) on that only the other copies had are lost
+            Partition \(partition.topicPartition) continues on broker \(copy.node.broker) alone, \
+            as an operator has asked. Records from offset \(end) on that only the other copies had \
+            are lost
             """,
-            metadata: group(info.group, id(.partitionRecovered))
+            metadata: fields(partition, .partitionRecovered)
         )
     }
 

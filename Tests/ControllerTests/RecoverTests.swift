@@ -77,6 +77,7 @@ import Testing
         for id: Int32 in [2, 3] { try await world.lose(id) }
         #expect(try await world.controller.recoverPartition(recovery).errorCode == 0)
         #expect(world.brokers[1].alone[1001] != nil)
+        #expect(world.capture.texts.contains { $0.contains("orders-0 continues on broker 1") })
     }
 
     @Test func `a partition goes on from what is left, and the lost copies are replaced`()
