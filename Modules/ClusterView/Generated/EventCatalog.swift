@@ -52,6 +52,8 @@ Nothing was changed. Install that version, or a later one, again and start the u
 "Read-only file system" at a start: the unit may write below /var/lib/martlet only. For
 another place: systemctl edit @_SYSTEMD_UNIT@, [Service] ReadWritePaths=/the/place
 "Permission denied": the directory and its files must belong to the user martlet.
+"while it was in use": a file or the directory was taken away. If it was moved, unmounted or
+mounted over, put the original back first. Then start the unit.
 Otherwise check the disk (dmesg, smartctl). If it must be replaced, start the daemon on
 an empty data directory: the cluster fills it again from the other replicas. A controller
 also needs martlet cluster replace-controller; if it was the only one, recover-controllers.
