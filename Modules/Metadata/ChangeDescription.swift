@@ -130,6 +130,16 @@ extension MetadataCommand {
                 at offset \(emptying.origin.offset)
                 """
             return (.clusterChanged, .alter, .topic(partition.topic.text), text)
+        case .replaceReplicas(let lost):
+            // Users cause this only by recovering one partition.
+            guard let partition = lost.first.flatMap({ metadata.partition($0.group) }) else {
+                return nil
+            }
+            text = """
+                Gave up copies of partition \(partition.topicPartition) to recover it: \
+                \(Self.list(lost.map { "on broker \($0.node.broker)" }))
+                """
+            return (.clusterChanged, .alter, .topic(partition.topic.text), text)
         case .placeController(let placement):
             text = "Added controller \(placement.id) at \(placement.address)"
         case .removeController(let id): text = "Removed controller \(id)"

@@ -93,6 +93,16 @@ import Testing
         #expect(record.text.hasPrefix("Moved partition orders-0 to brokers 3, 2 (User:alice"))
     }
 
+    @Test func `a recovery is told, and a replacement by the cluster itself is not`() throws {
+        var cluster = Cluster.withBrokers(3)
+        let info = try #require(try cluster.createTopic("orders", 1, [[1, 2]]).partitions.first)
+        let lost = ReplicaReference(group: info.group, node: info.replicas[1].node)
+        let command = MetadataCommand.replaceReplicas([lost])
+        #expect(command.record(in: cluster.metadata, version: 9, from: CommandOrigin()) == nil)
+        let record = try #require(command.record(in: cluster.metadata, version: 9, from: alice))
+        #expect(record.text.contains("orders-0 to recover it: on broker 2 (User:alice"))
+    }
+
     @Test func `the history is read page by page`() throws {
         var history = ChangeHistory()
         for version in 1...10 { history.append(record(UInt64(version * 2), at: Int64(version))) }
