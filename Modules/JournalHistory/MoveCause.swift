@@ -100,7 +100,7 @@ struct MoveCause {
         let moved = near.last {
             $0.isEvent(.reassignmentStarted) || $0.message.hasPrefix("Reassignment of ")
         }
-        if let moved {
+        if let moved, !moved.message.hasSuffix("the members are complete") {
             return Finding(
                 text: "\(name(from)) handed over while the replicas were moved",
                 evidence: [moved]

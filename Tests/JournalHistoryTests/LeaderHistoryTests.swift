@@ -146,6 +146,12 @@ private struct Journals {
         #expect(move.cause == "broker 2 handed over, and stayed")
     }
 
+    @Test func `a move that has ended is not the cause`() throws {
+        let text = "Reassignment of orders-0: the members are complete"
+        let move = try second("handover") { $0.broker(2, 99, text, nil, Journals.group(1001, 3)) }
+        #expect(move.cause == "broker 2 handed over, and stayed")
+    }
+
     @Test func `replicas that are moved`() throws {
         let move = try second("handover") {
             $0.broker(

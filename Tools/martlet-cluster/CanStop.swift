@@ -66,7 +66,8 @@ struct CanStop: ToolCommand {
         }
         let lost = description.leaderlessPartitions(ofBroker: id)
         guard lost.isEmpty else {
-            print("no: \(Words.count(lost.count, "partition")) of broker \(id) have no leader now")
+            let partitions = "\(Words.count(lost.count, "partition")) of broker \(id)"
+            print("no: \(partitions) \(lost.count == 1 ? "has" : "have") no leader now")
             return try refuse(because: lost)
         }
         var risks = description.partitionsAtRisk(withoutBroker: id)[...]
