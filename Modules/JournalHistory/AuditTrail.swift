@@ -138,6 +138,12 @@ public struct AuditTrail: Sendable {
 }
 
 extension AuditTrail.Line {
+    /// The text, and who made the change: some lines of a journal have that only in their fields.
+    public var textWithUser: String {
+        guard version != nil, let principal, !text.contains(principal) else { return text }
+        return "\(text) (\(principal)\(address.map { " at \($0)" } ?? ""))"
+    }
+
     /// A line as a journal has it.
     fileprivate init(_ entry: JournalEntry) {
         time = entry.time

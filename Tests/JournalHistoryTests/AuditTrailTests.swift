@@ -48,6 +48,12 @@ import Testing
         trail.lines.map { "\($0.text): \($0.flaw?.rawValue ?? "-")" }
     }
 
+    @Test func `a change that only a journal tells names its user once`() throws {
+        let entries = [try entry(1, "one", change: 1), try entry(2, "two (User:alice)", change: 2)]
+        let texts = AuditTrail(entries).lines.map(\.textWithUser)
+        #expect(texts == ["one (User:alice)", "two (User:alice)"])
+    }
+
     @Test func `a line that is missing, altered or invented shows`() throws {
         let entries = [
             try entry(30, "three", change: 3), try entry(10, "one", change: 1),

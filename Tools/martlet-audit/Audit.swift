@@ -106,7 +106,8 @@ struct Audit: ToolCommand {
 
     private func tell(_ lines: [AuditTrail.Line], isCompared: Bool) {
         for line in lines {
-            print(printable("\(JournalClock.full(line.time))  \(line.host ?? "-")  \(line.text)"))
+            let time = JournalClock.full(line.time)
+            print(printable("\(time)  \(line.host ?? "-")  \(line.textWithUser)"))
             switch line.flaw {
             case nil: break
             case .missing:
