@@ -272,7 +272,8 @@ extension PartitionInfo {
     public func canHaveLeader(isLive: (ReplicaInfo) -> Bool) -> Bool {
         // A first member that was away during a reassignment keeps `joins`, although it votes.
         let members = reassignment == nil ? replicas : replicas.filter { !$0.joins }
-        let voters = members.isEmpty ? desired : members
+        // After a recovery from a joining replica, only joining ones are left.
+        let voters = members.isEmpty ? replicas.filter(\.isStarted) : members
         return voters.count(where: isLive) > voters.count / 2
     }
 }

@@ -133,6 +133,17 @@ private struct Moves {
         #expect(info.replicas.filter(\.joins).map(\.node) == [node(2)])
     }
 
+    @Test func `a partition that is recovered from a joining copy can have a leader`() throws {
+        var moves = try Moves()
+        moves.move(to: [1, 2, 3, 4])
+        moves.cluster.apply(.replicasStarted([.init(group: group, node: node(4, 2))]))
+        for lost: Int32 in 1...3 { moves.replace(node(lost)) }
+        try moves.tell([node(4, 2)])
+        let info = try moves.info
+        #expect(info.canHaveLeader(isLive: { $0.broker == 4 }))
+        #expect(!info.canHaveLeader(isLive: { $0.broker != 4 }))
+    }
+
     @Test func `a cancelled move goes back, and what it added is removed again`() throws {
         var moves = try Moves()
         moves.move(to: [4, 5, 1])
