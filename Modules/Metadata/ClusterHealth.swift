@@ -266,14 +266,19 @@ extension ClusterMetadata {
 }
 
 extension PartitionInfo {
-    /// Whether a majority of the partition's voters is online.
+    /// The replicas that vote, as far as the metadata tell.
     ///
     /// Replicas that are joining do not count: they get no vote while the majority is lost.
-    public func canHaveLeader(isLive: (ReplicaInfo) -> Bool) -> Bool {
+    public var presumedVoters: [ReplicaInfo] {
         // A first member that was away during a reassignment keeps `joins`, although it votes.
         let members = reassignment == nil ? replicas : replicas.filter { !$0.joins }
         // After a recovery from a joining replica, only joining ones are left.
-        let voters = members.isEmpty ? replicas.filter(\.isStarted) : members
+        return members.isEmpty ? replicas.filter(\.isStarted) : members
+    }
+
+    /// Whether a majority of the partition's voters is online.
+    public func canHaveLeader(isLive: (ReplicaInfo) -> Bool) -> Bool {
+        let voters = presumedVoters
         return voters.count(where: isLive) > voters.count / 2
     }
 }

@@ -131,6 +131,8 @@ private struct Moves {
         cluster.apply(.membersChanged(members))
         let info = try #require(cluster.metadata.partition(group)?.info)
         #expect(info.replicas.filter(\.joins).map(\.node) == [node(2)])
+        #expect(move.presumedVoters.map(\.node) == [node(1), node(2), node(3)])
+        #expect(info.presumedVoters.map(\.node) == members.voters)
     }
 
     @Test func `a partition that is recovered from a joining copy can have a leader`() throws {
