@@ -49,6 +49,21 @@ extension ClusterClient {
         return cluster
     }
 
+    /// For each broker, the partitions whose leader it does not name to its clients.
+    ///
+    /// News of an election take a moment. So if there are any, a second look has to find the same.
+    public func unknownLeaders(at brokers: [BrokerDescription]) async -> [Int32: [PartitionName]] {
+        let first = UnknownLeader.all(in: await views(of: brokers, nil))
+        guard !first.isEmpty else { return [:] }
+        try? await Task.sleep(for: .seconds(4))
+        let second = UnknownLeader.all(in: await views(of: brokers, nil))
+        var found: [Int32: [PartitionName]] = [:]
+        for one in first.intersection(second) {
+            found[one.broker, default: []].append(one.partition)
+        }
+        return found
+    }
+
     /// Joins what the named brokers say, and those of whom they know; nil if none answers here.
     private func survey(
         beginningWith first: ClusterDescription,

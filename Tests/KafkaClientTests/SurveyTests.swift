@@ -66,6 +66,19 @@ import Testing
         #expect(alone.topicsThatMayChangeLeaders.isEmpty, "one of three elects nobody")
     }
 
+    @Test func `a broker that names no leader or a wrong one is found`() {
+        func wrong(_ views: [BrokerView]) -> [Int32] {
+            UnknownLeader.all(in: views).map(\.broker).sorted()
+        }
+        var views = [view(of: 1, leader: -1), view(of: 2, leader: 2), view(of: 3, leader: 1)]
+        #expect(wrong(views) == [1, 3])
+        views[0].condition = BrokerCondition()
+        views[0].condition?.lacksControllers = true
+        #expect(wrong(views) == [3])
+        views.remove(at: 1)
+        #expect(wrong(views).isEmpty, "nobody leads")
+    }
+
     @Test func `brokers that only lack the listener are known as such`() throws {
         var views = [1, 2].map { view(of: $0, brokers: [1, 2], leader: 1) }
         views[0].condition = BrokerCondition()

@@ -17,8 +17,8 @@ struct Doctor: ToolCommand {
             --host names. Ends as `martlet cluster health` does.
 
             It also names consumer groups that are beyond the end of a partition, and so may skip \
-            records, and warns 30 days before a daemon's certificate ends. Neither makes the \
-            cluster less healthy.
+            records, and brokers that do not know a partition's leader. It warns 30 days before a \
+            daemon's certificate ends. None of these makes the cluster less healthy.
             """
     )
 
@@ -46,7 +46,8 @@ struct Doctor: ToolCommand {
             let report = try await ClusterReport.read(client)
             let ofGroups = await Self.groupsAhead(report, client)
             let ending = await Self.endingCertificates(report, client)
-            let all = Finding.all(report) + ofGroups + ending
+            let unknown = await client.unknownLeaders(at: report.cluster.brokers)
+            let all = Finding.all(report) + Finding.unknownLeaders(unknown) + ofGroups + ending
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
             let signs = await client.signsOfLife(of: addresses)
