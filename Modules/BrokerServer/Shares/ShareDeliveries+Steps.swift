@@ -108,8 +108,14 @@ extension ShareDeliveries {
         return (rules.locksMax - locked, ShareRules.unfinishedMax - unfinished)
     }
 
-    private static func isDue(_ run: ShareRun, _ now: ShareTime) -> Bool {
-        if case .waiting(let until, _) = run.state { until <= now.unix } else { false }
+    /// By so much the clock of a former leader may differ; milliseconds.
+    private static let clockTolerance: Int64 = 60_000
+
+    private static func isDue(_ run: ShareRun, _ rules: ShareRules, _ now: ShareTime) -> Bool {
+        guard case .waiting(let until, _) = run.state else { return false }
+        // If more than a whole pause is left, a clock was wrong or the backoff was lowered.
+        let pause = rules.backoff.milliseconds(afterDelivery: Int(run.deliveries))
+        return until <= now.unix || until - pause > now.unix + clockTolerance
     }
 
     /// Where the next record for a member is, and how many may be locked; nil if none may.
@@ -121,7 +127,7 @@ extension ShareDeliveries {
         _ now: ShareTime
     ) -> (offset: Int64, count: Int64)? {
         let room = room(rules)
-        let due = runs.first { Self.isDue($0, now) }
+        let due = runs.first { Self.isDue($0, rules, now) }
         let offset = due?.first ?? end
         let count = due == nil ? min(room.locks, room.new) : room.locks
         return count > 0 && offset < logEnd ? (offset, count) : nil
@@ -142,7 +148,7 @@ extension ShareDeliveries {
         _ now: ShareTime
     ) -> ShareStep {
         guard let highest = batches.last?.last, highest >= offset else { return ShareStep() }
-        var free = runs(from: offset, through: highest).filter { Self.isDue($0, now) }
+        var free = runs(from: offset, through: highest).filter { Self.isDue($0, rules, now) }
         if (offset...highest).contains(end) { free.append(ShareRun(first: end, last: highest)) }
         free.reverse()
         var room = room(rules)

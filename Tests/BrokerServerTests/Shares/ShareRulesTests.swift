@@ -131,6 +131,18 @@ import Testing
         #expect(queue.deliveries.start == 0)
     }
 
+    @Test func `a record that was released by a clock that was ahead comes again`() throws {
+        var queue = Queue()
+        queue.rules.backoff = RetryBackoff(first: 1_000)
+        queue.now.unix += 86_400_000
+        #expect(queue.fetch(1, 1) == ["0-0x1"])
+        try queue.say(.init(0, .release))
+        queue.now.unix -= 5_000
+        #expect(queue.fetch(1, 1) == ["1-1x1"], "a small difference ends no pause")
+        queue.now.unix -= 86_400_000
+        #expect(queue.fetch(1, 1) == ["0-0x2"])
+    }
+
     @Test func `records whose members died get their last try one by one`() {
         var queue = Queue()
         queue.rules.deliveriesMax = 2
