@@ -140,7 +140,8 @@ extension DelayLeader {
         let now = service.now()
         // What was moved since the disks are full would win nothing by another move.
         let isUrgent = fullSince.map { oldest <= $0 } ?? false
-        if !isUrgent, let lastMove, now - lastMove.time < Self.movePause,
+        // A clock that is set back ends the pause.
+        if !isUrgent, let lastMove, (0..<Self.movePause).contains(now - lastMove.time),
             writtenBytes &- lastMove.bytes < UInt64(held.bytes)
         {
             return

@@ -227,6 +227,30 @@ private final class CalmCluster: SimulatedCluster {
         #expect(cluster.violation == nil)
     }
 
+    @Test func `held messages are moved again after the clock was set back`() throws {
+        let cluster = try CalmCluster(seed: 1)
+        defer { cluster.end() }
+        try cluster.begin(["martlet.delay.enable": "true"])
+        let (host, shard, partition) = try #require(cluster.leading)
+        shard.delays.now = { 10 * Self.day }
+        var bytes: [UInt8] = []
+        StoredMessage.append(Record(key: nil, value: .init(repeating: 1, count: 5_000)), to: &bytes)
+        let step = DelayNote.Step.add(.delayed, due: 20 * Self.day, name: "", length: bytes.count)
+        partition.propose([step], bytes) { _ in }
+        cluster.touch(host)
+        cluster.until(3_000_000, "the commit") { partition.delays?.held.count(.delayed) == 1 }
+        let delays = try #require(partition.delays)
+        for days: Int64 in [10, 0] {
+            shard.delays.now = { days * Self.day }
+            let oldest = delays.held.messages.oldestEntry
+            partition.endSegment(now: shard.unixMilliseconds)
+            cluster.touch(host)
+            cluster.until(20_000_000, "the move") { delays.held.messages.oldestEntry != oldest }
+            cluster.pass(1_000_000)
+        }
+        #expect(cluster.violation == nil)
+    }
+
     @Test func `no half message is decided while the topic's settings are not known`() throws {
         let cluster = try CalmCluster(seed: 1)
         defer { cluster.end() }
