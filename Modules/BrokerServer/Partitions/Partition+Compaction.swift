@@ -154,7 +154,7 @@ extension Partition {
             cleaning.dueSince = nil
             return nil
         }
-        let since = cleaning.dueSince ?? now
+        let since = min(cleaning.dueSince ?? now, now)
         cleaning.dueSince = since
         let waits = now - since < Self.patienceForOthers
         let last = min(

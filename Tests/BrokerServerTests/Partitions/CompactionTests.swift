@@ -427,11 +427,11 @@ import Testing
             try await broker.reference.run { dueSince($0, isHeld: false, now: 10) } == 10
         }
         let times = try await broker.reference.run { broker in
-            [(false, 20), (true, 30), (false, 700_000), (false, 700_001)].map {
+            [(false, 20), (true, 30), (false, 700_000), (false, 700_001), (false, 40)].map {
                 dueSince(broker, isHeld: $0.0, now: $0.1)
             }
         }
-        #expect(times == [10, nil, 700_000, 700_000])
+        #expect(times == [10, nil, 700_000, 700_000, 40])
         await client.close()
         try await broker.stop()
     }
