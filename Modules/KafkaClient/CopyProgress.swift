@@ -62,7 +62,8 @@ public struct CopyProgress: Sendable {
     /// Notes the next batch of the source, before it is sent or skipped.
     public mutating func read(_ batch: FetchedBatch, now: Int64) {
         let hasCopied = !sent.isEmpty || !map.stretches.isEmpty
-        let before = hasCopied ? max(0, time ?? now) : now
+        // The clock may have been set back.
+        let before = hasCopied ? min(max(0, time ?? now), now) : now
         let (header, next) = (batch.header, sent.last?.next ?? source)
         if header.baseOffset.rawValue > next || header.recordCount != header.offsetCount {
             lagAtGap = max(lagAtGap, now - before)

@@ -309,6 +309,10 @@ import Testing
         #expect(progress.lagAtGap == 40_000)
         let noted = try JSONText.roundTrip(CopyPosition(progress, topics: []))
         #expect(CopyStart(after: noted, topics: [], source: 0..<13, target: 0..<0).time == 50_000)
+        progress.time = 86_400_000
+        try copy(at: 13, now: 100_000)
+        try copy(at: 15, now: 200_000)
+        #expect(progress.lagAtGap == 100_000, "a clock that was ahead hides no later pause")
     }
 
     @Test func `the same dead letters wait in a copy, and those that came meanwhile`() throws {
