@@ -55,7 +55,8 @@ public final class TLSHandshakeQueue {
         let start = now()
         connection.goOn()
         let end = now()
-        restEnd = end + (end - start)
+        // If it took longer than this, the process has stood still.
+        restEnd = end + min(end - start, .milliseconds(100))
     }
 
     private func schedule() {

@@ -388,10 +388,10 @@ private final class ReadCounter: ChannelOutboundHandler {
         try folder.make("server")
         let identity = try folder.identity("server")
         let trust = try TLSTrust(authorities: folder.file("ca.crt"))
-        // The server's first answer takes 100 ms, so that the client's has to wait.
+        // The server's first answer takes a minute. The client's has to wait, but not as long.
         var times = [0, 0].map { NIODeadline.uptimeNanoseconds($0) }
         let queue = TLSHandshakeQueue(eventLoop: loop) {
-            times.isEmpty ? .uptimeNanoseconds(100_000_000) : times.removeFirst()
+            times.isEmpty ? .uptimeNanoseconds(60_000_000_000) : times.removeFirst()
         }
         let reads = ReadCounter()
         let server = try Side(on: loop) {
