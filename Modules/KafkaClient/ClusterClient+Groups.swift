@@ -10,13 +10,20 @@ extension ClusterClient {
     }
 
     /// The groups by name, and whether some may be missing since their coordinator is away.
-    public func groupsAndGap() async throws(KafkaClientError) -> (
+    ///
+    /// - Parameter tries: how often the brokers are asked at most, if coordinators move meanwhile.
+    public func groupsAndGap(tries: Int = 3) async throws(KafkaClientError) -> (
         groups: [ListedGroup], mayLackSome: Bool
     ) {
         // A coordinator may go or come while the brokers are asked.
         let before = try await describe(topics: nil)
         let (groups, brokers) = try await groupsAndBrokers()
         let after = try await describe(topics: nil)
+        // The new one may have answered before it began, and the old one after it ended.
+        if before.groupCoordinators != after.groupCoordinators {
+            guard tries > 1 else { return (groups, true) }
+            return try await groupsAndGap(tries: tries - 1)
+        }
         guard [before, after].contains(where: { $0.mayLackGroups(listedBy: brokers) }) else {
             return (groups, false)
         }
@@ -394,6 +401,12 @@ extension Address {
 }
 
 extension ClusterDescription {
+    /// The leader and its epoch for each partition that stores groups.
+    fileprivate var groupCoordinators: [[Int32]] {
+        let offsets = topics.first { $0.name == TopicName.consumerOffsets.text }
+        return offsets?.partitions.map { [$0.leader, $0.leaderEpoch] } ?? []
+    }
+
     /// Whether groups may be missing in what these brokers have listed; needs all topics.
     public func mayLackGroups(listedBy answered: Set<Int32>) -> Bool {
         func lacksLeader(_ topic: TopicDescription) -> Bool {

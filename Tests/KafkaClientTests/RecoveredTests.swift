@@ -137,6 +137,25 @@ import Testing
         }
     }
 
+    @Test func `a group is listed although its coordinator moves meanwhile`() async throws {
+        try await Self.withLog(old: [], new: []) { broker, client in
+            await broker.create("__consumer_offsets", partitions: 1)
+            await broker.with { state in
+                let offsets = FakeBroker.PartitionKey(topic: "__consumer_offsets", partition: 0)
+                state.clusterBrokers[1] = state.clusterBrokers[0]
+                // Neither of the two brokers has the group when it is first asked.
+                state.mischief = { [unowned state] api, number in
+                    if api == .listGroups { state.leaders[offsets] = 1 }
+                    if api == .listGroups, number > 2 { state.groups["moved"] = [Self.key: 1] }
+                    return .none
+                }
+            }
+            let found = try await client.groupsAndGap()
+            #expect(found.groups.map(\.name) == ["moved"])
+            #expect(!found.mayLackSome)
+        }
+    }
+
     @Test func `the command that sets a group back is safe in a shell`() {
         func command(_ group: String) -> String {
             GroupAhead(group: group, partition: Self.name, offset: 9, end: 7).resetCommand(to: "5")
