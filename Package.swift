@@ -347,7 +347,7 @@ let testTargets: [Target] = [
     tests("Raft", counting + ["RaftModel", "raft-benchmark"], exclude: ["PORTED.md", "scripts"]),
     tests(
         "KafkaProtocol",
-        ["ClusterHarness"],
+        ["ClusterHarness", "TestBuild"],
         exclude: ["golden.txt", "make_golden.py", "oracle.py"]
     ),
     tests("InterBrokerProtocol", ["Captures", "TestBuild"]),

@@ -1,6 +1,7 @@
 import KafkaProtocol
 import Model
 import NIOCore
+import TestBuild
 import Testing
 
 /// Every message, in every version, with what its fields hold by default.
@@ -282,7 +283,7 @@ import Testing
 
     @Test func `random bytes never trap a decoder`() {
         var random = Xorshift(state: 42)
-        for _ in 0..<3000 {
+        for _ in 0..<(TestSize.isQuick ? 300 : 3000) {
             let bytes = (0..<Int(random.next() % 60)).map { _ in
                 // Small numbers make plausible lengths.
                 random.next() % 3 == 0

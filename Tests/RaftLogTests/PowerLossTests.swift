@@ -125,7 +125,11 @@ import Testing
         let run = Run(kind: kind, seed: 21, refers: refers)
         let calls = try callCount(run)
         var cuts = 0
-        for call in stride(from: 10, through: calls, by: TestSize.isAll ? 5 : 60) {
+        for call in stride(
+            from: 10,
+            through: calls,
+            by: TestSize.pick(quick: 180, usual: 60, all: 5)
+        ) {
             guard let scenario = try cut(at: call, run) else { continue }
             let files = scenario.harness.files
             let whole = files.copy()

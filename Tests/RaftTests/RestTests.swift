@@ -1,4 +1,5 @@
 import Model
+import TestBuild
 import Testing
 
 @testable import Raft
@@ -107,7 +108,7 @@ import Testing
 
     private static let ids: [NodeID] = [1, 2, 3]
 
-    @Test(arguments: 1...60)
+    @Test(arguments: 1...(TestSize.isQuick ? 14 : 60))
     func `whatever happens, rest changes neither messages nor states`(seed: Int) {
         var random = Random(seed: UInt64(seed))
         let twins = [false, true].map { mayRest in

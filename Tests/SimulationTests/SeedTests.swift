@@ -7,7 +7,7 @@ import Testing
 /// Whole clusters in one thread, from seeds.
 @Suite struct SeedTests {
     /// `MARTLET_SEEDS` sets another number of runs, `MARTLET_STEPS` another length.
-    static let seeds = Int(TestSize.number("MARTLET_SEEDS") ?? (TestSize.isQuick ? 50 : 200))
+    static let seeds = Int(TestSize.number("MARTLET_SEEDS") ?? (TestSize.isQuick ? 20 : 200))
     static let steps = Int(TestSize.number("MARTLET_STEPS") ?? 20_000)
 
     /// Half of the runs are held to the model, too: these take nearly twice as long.

@@ -3,6 +3,7 @@ import LogCapture
 import Metadata
 import Model
 import NIOCore
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -225,7 +226,8 @@ extension LongAnswerTests {
         return TestClient.frame(.offsetCommit, 8, request)
     }
 
-    @Test func `pipelined lists of groups do not keep the loop from others`() async throws {
+    @Test(.disabled(if: TestSize.isQuick, "is slow without the optimiser"))
+    func `pipelined lists of groups do not keep the loop from others`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
         let client = try await broker.client()

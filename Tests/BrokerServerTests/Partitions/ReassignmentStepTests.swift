@@ -1,6 +1,7 @@
 import Metadata
 import Model
 import Raft
+import TestBuild
 import Testing
 
 @testable import BrokerServer
@@ -313,6 +314,8 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         _ body: (_ voters: [NodeID], _ learners: [NodeID], _ target: [NodeID]) throws -> Void
     ) rethrows {
         for voters in Self.subsets(Self.nodes) where !voters.isEmpty {
+            // One set of each size.
+            if TestSize.isQuick, !Self.nodes.starts(with: voters) { continue }
             for learners in Self.subsets(Self.nodes.filter { !voters.contains($0) }) {
                 for target in Self.subsets(Self.nodes) where !target.isEmpty {
                     try body(voters, learners, target)
