@@ -268,7 +268,8 @@ extension ClusterMetadata {
 extension PartitionInfo {
     /// The replicas that vote, as far as the metadata tell.
     ///
-    /// Replicas that are joining do not count: they get no vote while the majority is lost.
+    /// During a move, joining replicas count only if there are no others: they get no vote while
+    /// the majority is lost.
     public var presumedVoters: [ReplicaInfo] {
         // A first member that was away during a reassignment keeps `joins`, although it votes.
         let members = reassignment == nil ? replicas : replicas.filter { !$0.joins }

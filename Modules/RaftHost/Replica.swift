@@ -92,7 +92,7 @@ public final class Replica {
     var nextBaseTick: UInt64 = 0
     /// The replicas that this one, as leader, sends old entries to.
     var catchingUp: [CatchUp] = []
-    /// Whether a read of old entries has failed and is due again.
+    /// Whether a read of old entries has failed or was dropped, and is due again.
     var retriesReads = false {
         didSet { if retriesReads { wake() } }
     }
