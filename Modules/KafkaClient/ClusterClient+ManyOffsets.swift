@@ -57,6 +57,19 @@ extension ClusterClient {
         await askLeaders(of: partitions, at: -1, readsCommitted: true).mapValues(\.offset)
     }
 
+    /// Whether all partitions have had the same leaders since a topic was described.
+    ///
+    /// The leaders themselves are asked: other brokers go on naming one that has stepped down.
+    func hasKeptLeaders(_ topic: TopicDescription) async -> Bool {
+        let names = topic.partitions.map { PartitionName(topic.name, $0.id) }
+        let ends = await askLeaders(of: names, at: -1)
+        return topic.partitions.allSatisfy { partition in
+            guard let end = ends[PartitionName(topic.name, partition.id)] else { return false }
+            return end.epoch == nil || partition.leaderEpoch < 0
+                || end.epoch == partition.leaderEpoch
+        }
+    }
+
     private static let looksMax = 3
 
     /// Asks each leader once, all at the same time.

@@ -18,11 +18,22 @@ extension ClusterClient {
         var request = ListTransactionsRequest()
         request.stateFilters = states
         request.producerIdFilters = producers
+        var homes: TopicDescription?
+        if isComplete { homes = try await describe(topic: TopicName.transactionState.text) }
         let answers: [(BrokerDescription, ListTransactionsResponse)] = try await askCoordinators(
             .listTransactions,
             request,
             needsAll: isComplete
         ) { $0.errorCode }
+        if let homes {
+            // No broker lists the ids of a partition without a leader, and none says so.
+            let answered = Set(answers.map { $0.0.id })
+            let isCovered = homes.partitions.allSatisfy { answered.contains($0.leader) }
+            guard isCovered, await hasKeptLeaders(homes) else {
+                let message = "not all coordinators of transactions answer now"
+                throw .refused(.coordinatorNotAvailable, message: message)
+            }
+        }
         var found: [String: TransactionDescription] = [:]
         for (broker, answer) in answers {
             let listed = answer.transactionStates.map { TransactionDescription($0, broker.id) }

@@ -11,6 +11,7 @@ import Testing
 
     private static func setUp() async throws -> (FakeBroker, ClusterClient) {
         let (broker, client) = try await ClusterClientTests.setUp(partitions: 2)
+        await broker.create("__transaction_state")
         await broker.with { state in
             state.transactions = [
                 "copy": .init(producerID: 40, partitions: [second, first]),
@@ -45,6 +46,25 @@ import Testing
         #expect(try await client.transactions(ofProducers: [40]).count == 1)
         await #expect(throws: KafkaClientError.self) {
             try await client.transactions(ofProducers: [40], isComplete: true)
+        }
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func `a list is not complete while ids have no coordinator`(isStillNamed: Bool) async throws {
+        let (broker, client) = try await Self.setUp()
+        #expect(try await client.transactions(isComplete: true).count == 2)
+        await broker.with { state in
+            state.transactions = [:]
+            if isStillNamed {
+                state.mischief = { api, _ in api == .listOffsets ? .drop : .none }
+            } else {
+                state.leaders[.init(topic: "__transaction_state", partition: 0)] = -1
+            }
+        }
+        await #expect(throws: KafkaClientError.self) {
+            try await client.transactions(isComplete: true)
         }
         await client.close()
         await broker.stop()

@@ -16,10 +16,24 @@ struct OpenTransaction {
         in partition: PartitionName,
         _ client: ClusterClient
     ) async throws -> [OpenTransaction] {
+        let found = try await look(in: partition, client, isComplete: false)
+        guard found.contains(where: { $0.owner == nil }) else { return found }
+        // Only all coordinators together can say that none of them knows it.
+        return try await look(in: partition, client, isComplete: true)
+    }
+
+    private static func look(
+        in partition: PartitionName,
+        _ client: ClusterClient,
+        isComplete: Bool
+    ) async throws -> [OpenTransaction] {
         let first = try await client.producers(of: partition)
             .filter { $0.transactionStart != nil }
         guard !first.isEmpty else { return [] }
-        let known = try await client.transactions(ofProducers: first.map(\.id), isComplete: true)
+        let known = try await client.transactions(
+            ofProducers: first.map(\.id),
+            isComplete: isComplete
+        )
         // One that has ended before the coordinators were asked is none that nobody ends.
         let second = try await client.producers(of: partition)
         return first.compactMap { producer in
