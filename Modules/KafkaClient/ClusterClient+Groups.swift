@@ -19,14 +19,18 @@ extension ClusterClient {
         let before = try await describe(topics: nil)
         let (groups, brokers) = try await groupsAndBrokers()
         let after = try await describe(topics: nil)
+        let hasGap = [before, after].contains { $0.mayLackGroups(listedBy: brokers) }
         // The new one may have answered before it began, and the old one after it ended.
-        if before.groupCoordinators != after.groupCoordinators {
+        var isSteady = before.groupCoordinators == after.groupCoordinators
+        if isSteady, !hasGap, let offsets = before.offsetsTopic {
+            isSteady = await hasKeptLeaders(offsets)
+        }
+        if !isSteady {
             guard tries > 1 else { return (groups, true) }
+            try? await Task.sleep(for: .nanoseconds(options.retryPause.nanoseconds))
             return try await groupsAndGap(tries: tries - 1)
         }
-        guard [before, after].contains(where: { $0.mayLackGroups(listedBy: brokers) }) else {
-            return (groups, false)
-        }
+        guard hasGap else { return (groups, false) }
         // Without their topic there are no groups. Only who names it hears whether it is missing,
         // or hidden.
         let named = try await describe(topics: [TopicName.consumerOffsets.text])
@@ -401,10 +405,13 @@ extension Address {
 }
 
 extension ClusterDescription {
+    fileprivate var offsetsTopic: TopicDescription? {
+        topics.first { $0.name == TopicName.consumerOffsets.text }
+    }
+
     /// The leader and its epoch for each partition that stores groups.
     fileprivate var groupCoordinators: [[Int32]] {
-        let offsets = topics.first { $0.name == TopicName.consumerOffsets.text }
-        return offsets?.partitions.map { [$0.leader, $0.leaderEpoch] } ?? []
+        offsetsTopic?.partitions.map { [$0.leader, $0.leaderEpoch] } ?? []
     }
 
     /// Whether groups may be missing in what these brokers have listed; needs all topics.
@@ -412,9 +419,7 @@ extension ClusterDescription {
         func lacksLeader(_ topic: TopicDescription) -> Bool {
             topic.partitions.contains { !answered.contains($0.leader) }
         }
-        if let offsets = topics.first(where: { $0.name == "__consumer_offsets" }) {
-            return lacksLeader(offsets)
-        }
+        if let offsets = offsetsTopic { return lacksLeader(offsets) }
         // A user who may not see which brokers coordinate has to go by the other topics.
         return brokers.contains { !answered.contains($0.id) } || topics.contains(where: lacksLeader)
     }

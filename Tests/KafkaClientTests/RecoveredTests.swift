@@ -156,6 +156,15 @@ import Testing
         }
     }
 
+    @Test func `groups may be missing if the named coordinator does not lead`() async throws {
+        try await Self.withLog(old: [], new: []) { broker, client in
+            await broker.create("__consumer_offsets", partitions: 1)
+            await broker.with { $0.mischief = { api, _ in api == .listOffsets ? .drop : .none } }
+            let found = try await client.groupsAndGap()
+            #expect(found.mayLackSome)
+        }
+    }
+
     @Test func `the command that sets a group back is safe in a shell`() {
         func command(_ group: String) -> String {
             GroupAhead(group: group, partition: Self.name, offset: 9, end: 7).resetCommand(to: "5")
