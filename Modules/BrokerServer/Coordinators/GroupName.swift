@@ -6,11 +6,20 @@
 /// holds for transactional ids.
 enum GroupName {
     /// What a client is told of a name that is not normal.
-    static let refusal = "The name of a group must be in Unicode's Normalization Form C."
+    static let refusal =
+        "The name of a group must be ASCII, or in Unicode's Normalization Form C "
+        + "with \(nonASCIIBytesMax) bytes at most."
 
-    /// Whether a name is in Normalization Form C, as all of ASCII is.
+    /// How long a name may be that is not ASCII.
+    ///
+    /// Swift normalizes it for each hash and comparison, which takes milliseconds for 32 KB.
+    /// A table that grows or is listed does that for all of its names at once.
+    private static let nonASCIIBytesMax = 255
+
+    /// Whether a name is ASCII, or else short and in Normalization Form C.
     static func isNormal(_ name: String) -> Bool {
         guard name.utf8.contains(where: { $0 >= 0x80 }) else { return true }
+        guard name.utf8.count <= nonASCIIBytesMax else { return false }
         // The normalization by which the standard library compares; Foundation's needs ICU.
         var normal: [UInt8] = []
         name._withNFCCodeUnits { normal.append($0) }

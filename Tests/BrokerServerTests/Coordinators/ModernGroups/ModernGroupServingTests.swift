@@ -177,6 +177,15 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `only ASCII names may be long, unless they are stored already`() {
+        let (driver, longest) = (ModernGroupDriver(), String(repeating: "猫", count: 85))
+        let (long, plain) = (longest + "a", String(repeating: "a", count: 32_000))
+        #expect(driver.table.admits(longest) && driver.table.admits(plain))
+        #expect(!driver.table.admits(long))
+        driver.table.heartbeat(long, .consumer, ModernGroupDriver.joining("a")) { _ in }
+        #expect(driver.table.admits(long))
+    }
+
     @Test func `a name that an older release has stored stays in use`() {
         let (driver, old) = (ModernGroupDriver(), "e\u{301}\u{301}")
         #expect(!driver.table.admits(old))
