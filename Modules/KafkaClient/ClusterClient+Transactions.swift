@@ -19,7 +19,12 @@ extension ClusterClient {
         request.stateFilters = states
         request.producerIdFilters = producers
         var homes: TopicDescription?
-        if isComplete { homes = try await describe(topic: TopicName.transactionState.text) }
+        do throws(KafkaClientError) {
+            if isComplete { homes = try await describe(topic: TopicName.transactionState.text) }
+        } catch {
+            // Without their topic there are no coordinators.
+            guard case .unknownTopic = error else { throw error }
+        }
         let answers: [(BrokerDescription, ListTransactionsResponse)] = try await askCoordinators(
             .listTransactions,
             request,
