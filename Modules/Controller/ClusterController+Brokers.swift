@@ -291,7 +291,7 @@ extension ClusterController {
             guard let info = metadata.partition(report.group)?.info,
                 info.replica(report.node) != nil
             else { continue }
-            var leader = PartitionLeader(group: report.group, term: report.term, node: report.node)
+            var leader = report
             if let lagging = report.lagging {
                 // It goes to all brokers, so it must not be longer than the list of replicas.
                 let nodes = info.replicas.map(\.node).filter { lagging.nodes.contains($0) }
@@ -333,12 +333,7 @@ extension ClusterController {
     }
 
     /// The leaders that brokers have reported; empty if this controller does not lead.
-    func reportedLeaders() -> [LeaderReport] {
-        guard let leaderState else { return [] }
-        return leaderState.leaders.all.map {
-            LeaderReport(group: $0.group, term: $0.term, node: $0.node, lagging: $0.lagging)
-        }
-    }
+    func reportedLeaders() -> [LeaderReport] { leaderState?.leaders.all ?? [] }
 }
 
 extension ReplicaReference {

@@ -98,9 +98,6 @@ struct PushTable {
             request.commands = commands
         }
         request.leaders = leaders.all.filter { revisions[$0.group, default: 0] > entry.revision }
-            .map {
-                LeaderReport(group: $0.group, term: $0.term, node: $0.node, lagging: $0.lagging)
-            }
         return Push(request: request, revision: revision)
     }
 

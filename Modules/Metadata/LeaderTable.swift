@@ -1,25 +1,7 @@
 public import Model
 
-/// The leader of a partition's Raft group, as a broker reported it.
-public struct PartitionLeader: Equatable, Sendable {
-    /// The group.
-    public var group: RaftGroupID
-    /// The term in which it leads: Kafka's leader epoch.
-    public var term: Term
-    /// The leading replica.
-    public var node: NodeID
-    /// The copies that are behind; nil if the leader has never found one.
-    public var lagging: LaggingCopies?
-
-    /// Describes a report.
-    public init(group: RaftGroupID, term: Term, node: NodeID, lagging: LaggingCopies? = nil) {
-        self.group = group
-        self.term = term
-        self.node = node
-        self.lagging = lagging
-    }
-
-    fileprivate func isNewer(than other: PartitionLeader) -> Bool {
+extension LeaderReport {
+    fileprivate func isNewer(than other: LeaderReport) -> Bool {
         guard term == other.term else { return term > other.term }
         guard node == other.node else { return false }
         // A controller of an older release would never tell that the copies have caught up.
@@ -35,14 +17,14 @@ public struct PartitionLeader: Equatable, Sendable {
 ///   takes back what was said of them; apart from that, the order of the reports does not matter.
 public struct LeaderTable: Equatable, Sendable {
     /// Every report, in order of group ids.
-    public private(set) var all: [PartitionLeader] = []
+    public private(set) var all: [LeaderReport] = []
 
     /// An empty table.
     public init() {}
 
     /// Takes a report; false if the table already has it or a newer one.
     @discardableResult
-    public mutating func take(_ report: PartitionLeader) -> Bool {
+    public mutating func take(_ report: LeaderReport) -> Bool {
         let position = all.firstPosition { $0.group >= report.group }
         guard position < all.count, all[position].group == report.group else {
             all.insert(report, at: position)
@@ -54,7 +36,7 @@ public struct LeaderTable: Equatable, Sendable {
     }
 
     /// The newest report about a group.
-    public func leader(of group: RaftGroupID) -> PartitionLeader? {
+    public func leader(of group: RaftGroupID) -> LeaderReport? {
         let position = all.firstPosition { $0.group >= group }
         return position < all.count && all[position].group == group ? all[position] : nil
     }

@@ -223,13 +223,13 @@ import Testing
 
     @Test func `the newest term wins in the leader table, whatever the order`() {
         var table = LeaderTable()
-        let old = PartitionLeader(group: 1001, term: 3, node: 1)
-        let new = PartitionLeader(group: 1001, term: 4, node: 2)
+        let old = LeaderReport(group: 1001, term: 3, node: 1)
+        let new = LeaderReport(group: 1001, term: 4, node: 2)
         let tookNew = table.take(new)
         let tookOld = table.take(old)
         let tookAgain = table.take(new)
         #expect(tookNew && !tookOld && !tookAgain)
-        table.take(PartitionLeader(group: 1000, term: 1, node: 9))
+        table.take(LeaderReport(group: 1000, term: 1, node: 9))
         #expect(table.leader(of: 1001) == new)
         #expect(table.all.map(\.group) == [1000, 1001])
         table.forget(1001)

@@ -87,16 +87,7 @@ final class MetadataCache {
     /// Takes changes, and says what came of them.
     func apply(_ update: MetadataUpdate) -> Change {
         var change = Change()
-        for report in update.leaders {
-            leaders.take(
-                PartitionLeader(
-                    group: report.group,
-                    term: report.term,
-                    node: report.node,
-                    lagging: report.lagging
-                )
-            )
-        }
+        for report in update.leaders { leaders.take(report) }
         defer {
             if !change.frames.isEmpty { noteBrokers() }
             scheduleCheck()

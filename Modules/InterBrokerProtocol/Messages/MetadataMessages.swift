@@ -119,38 +119,6 @@ public struct VersionedCommand: Codable, Equatable, Sendable {
     }
 }
 
-/// The leader of a group; the report with the newest term counts.
-public struct LeaderReport: Codable, Equatable, Sendable {
-    /// The group.
-    public var group: RaftGroupID
-    /// The term in which it leads.
-    public var term: Term
-    /// The replica that leads.
-    public var node: NodeID
-    /// The copies that are behind; nil if the leader has never found one.
-    public var lagging: LaggingCopies?
-
-    /// Makes a value from its fields.
-    public init(
-        group: RaftGroupID,
-        term: Term,
-        node: NodeID,
-        lagging: LaggingCopies? = nil
-    ) {
-        self.group = group
-        self.term = term
-        self.node = node
-        self.lagging = lagging
-    }
-
-    private enum CodingKeys: String, CodingKey {
-        case group
-        case term
-        case node
-        case lagging
-    }
-}
-
 /// Pushes changes of the metadata to a broker.
 ///
 /// If the broker's version is not `fromVersion`, it reads what it lacks with GetTopicMetadata.

@@ -1,0 +1,45 @@
+/// The leader of a partition's Raft group, as its broker has reported it.
+public struct LeaderReport: Codable, Equatable, Sendable {
+    /// The group.
+    public var group: RaftGroupID
+    /// The term in which it leads: Kafka's leader epoch.
+    public var term: Term
+    /// The replica that leads.
+    public var node: NodeID
+    /// The copies that are behind; nil if the leader has never found one.
+    public var lagging: LaggingCopies?
+
+    /// Makes a value from its fields.
+    public init(
+        group: RaftGroupID,
+        term: Term,
+        node: NodeID,
+        lagging: LaggingCopies? = nil
+    ) {
+        self.group = group
+        self.term = term
+        self.node = node
+        self.lagging = lagging
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case group
+        case term
+        case node
+        case lagging
+    }
+}
+
+/// The voters of a partition that are too far behind to be in sync, as its leader has found.
+public struct LaggingCopies: Codable, Equatable, Sendable {
+    /// Rises with each change, from 1 on: of two reports in one term, the higher one counts.
+    public var revision: UInt64
+    /// The voters; empty once all have caught up.
+    public var nodes: [NodeID]
+
+    /// Makes a value from its fields.
+    public init(revision: UInt64, nodes: [NodeID]) {
+        self.revision = revision
+        self.nodes = nodes
+    }
+}
