@@ -117,7 +117,8 @@ public final class Broker {
             reports: reports,
             metrics: metrics,
             logger: logger,
-            leaderChanged: { metadata.replicaChanged() }
+            leaderChanged: { metadata.replicaChanged() },
+            reportedLag: { metadata.laggingNodes(of: $0) }
         )
         let clients = ClientConnections(
             options.limits,
@@ -131,8 +132,7 @@ public final class Broker {
         self.journal = journal
         (self.controllers, self.brokers) = (controllers, brokers)
         (self.metrics, self.logger) = (metrics, logger)
-        self.metadata = metadata
-        self.reports = reports
+        (self.metadata, self.reports) = (metadata, reports)
         self.shard = shard
         (self.clients, self.memory, self.watch) = (clients, clients.memory, clients.watch)
         self.quotas = ClientQuotas(limits)

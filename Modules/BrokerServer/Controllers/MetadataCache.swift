@@ -268,11 +268,16 @@ extension MetadataCache {
         cluster.partition(group)?.info.preferredLeader
     }
 
+    /// The voters that lag, as the newest report about a group says.
+    func laggingNodes(of group: RaftGroupID) -> [NodeID] {
+        leaders.leader(of: group)?.lagging?.nodes ?? []
+    }
+
     /// The voters that are online, and that their leader has not reported as lagging.
     ///
     /// - Parameter leader: who leads now. The report may still be that of a former leader.
     func inSyncNodes(of partition: PartitionInfo, leader: NodeID?) -> [NodeID] {
-        let lagging = leaders.leader(of: partition.group)?.lagging?.nodes ?? []
+        let lagging = laggingNodes(of: partition.group)
         return partition.presumedVoters
             .filter { isAt($0) && ($0.node == leader || !lagging.contains($0.node)) }.map(\.node)
     }

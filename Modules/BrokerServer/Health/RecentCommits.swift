@@ -20,13 +20,7 @@ struct RecentCommits {
     /// Whether a voter may be out of sync although it answers.
     var showsLag: Bool { overdue != nil || lagging?.nodes.isEmpty == false }
 
-    /// Starts anew after a change of the leadership; the revision never falls.
-    mutating func reset() {
-        indices = (0, 0, 0)
-        overdue = nil
-        note(lagging: [])
-    }
-
+    /// The revision never falls, not even with a change of the leadership.
     fileprivate mutating func note(lagging nodes: [NodeID]) {
         guard nodes != (lagging?.nodes ?? []) else { return }
         lagging = LaggingCopies(revision: (lagging?.revision ?? 0) + 1, nodes: nodes)
@@ -34,6 +28,17 @@ struct RecentCommits {
 }
 
 extension Partition {
+    /// Forgets the earlier looks, after a change of the leadership.
+    ///
+    /// - Parameter reported: the voters that lagged under the last leader. They stay out until they
+    ///   have caught up: a new leader would need 30 seconds to find them again.
+    func restartLooks(lagging reported: [NodeID]) {
+        recentCommits.indices = (0, 0, 0)
+        recentCommits.overdue = nil
+        guard isConfirmedLeader, let replica else { return recentCommits.note(lagging: []) }
+        note(lagging: votersBehind(replica).filter { reported.contains($0) }, replica)
+    }
+
     /// Notes how far the log is committed, and whether a voter lags; every ten seconds.
     func lookAtFollowers() {
         guard isConfirmedLeader, let replica else { return }
@@ -51,13 +56,21 @@ extension Partition {
         guard isConfirmedLeader, let replica else { return }
         let voters = replica.configuration.voters
         guard recentCommits.showsLag || replica.answeringVoters < voters.count else { return }
-        let behind: [NodeID] = voters.filter { node in
+        note(lagging: votersBehind(replica).filter { !keepsUp($0, replica) }, replica)
+    }
+
+    /// The other voters that are not known to have all committed entries.
+    private func votersBehind(_ replica: Replica) -> [NodeID] {
+        replica.configuration.voters.filter { node in
             let match: LogIndex = replica.progress(of: node)?.match ?? 0
-            return node != replica.nodeID && match < replica.commit && !keepsUp(node, replica)
+            return node != replica.nodeID && match < replica.commit
         }
+    }
+
+    private func note(lagging nodes: [NodeID], _ replica: Replica) {
         recentCommits.awaited = replica.commit
-        recentCommits.note(lagging: behind)
-        if !behind.isEmpty { announcedRest = nil }
+        recentCommits.note(lagging: nodes)
+        if !nodes.isEmpty { announcedRest = nil }
     }
 
     /// Whether a member answers this leader, and lacks nothing that is overdue or awaited of it.

@@ -103,6 +103,8 @@ final class Shard {
     private var noted = NotedAssignments()
     /// Called when a partition here has another leader.
     private let leaderChanged: () -> Void
+    /// The voters of a group that lag, as its last leader has told the controllers.
+    private let reportedLag: (RaftGroupID) -> [NodeID]
 
     /// The metadata and the partitions of one moment.
     private struct NotedAssignments: Equatable {
@@ -117,7 +119,8 @@ final class Shard {
         reports: ControllerReports,
         metrics: BrokerMetrics,
         logger: Logger,
-        leaderChanged: @escaping () -> Void
+        leaderChanged: @escaping () -> Void,
+        reportedLag: @escaping (RaftGroupID) -> [NodeID]
     ) {
         self.eventLoop = manager.eventLoop
         self.manager = manager
@@ -129,6 +132,7 @@ final class Shard {
         self.logger = logger
         self.others = OtherShards(eventLoop: manager.eventLoop)
         self.leaderChanged = leaderChanged
+        self.reportedLag = reportedLag
         self.nextTurn = NextTurn(eventLoop: manager.eventLoop)
         self.purgatory = FetchPurgatory(eventLoop: manager.eventLoop)
         self.background = BackgroundWork(eventLoop: manager.eventLoop)
@@ -361,7 +365,7 @@ extension Shard {
 
     /// The replica's role, term or leader changed, or its leadership is confirmed.
     func leadershipChanged(of partition: Partition) {
-        partition.recentCommits.reset()
+        partition.restartLooks(lagging: reportedLag(partition.identity.group))
         leaderChanged()
         announce(partition.identity.group)
         reassigner.look(at: partition.identity.group)

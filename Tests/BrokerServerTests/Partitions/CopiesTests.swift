@@ -79,6 +79,30 @@ import Testing
         #expect(look() == [LaggingCopies(revision: 2, nodes: [])])
     }
 
+    @Test(arguments: [true, false])
+    func `a new leader leaves out only the copy that lagged before`(hasLagged: Bool) throws {
+        let new = try ManualLeader(isElected: false)
+        let (broker, former, slow) = (new.manual.broker, new.followers[0], new.followers[1])
+        let lagging: [NodeID] = hasLagged ? [slow] : []
+        var report = LeaderReport(group: new.replica.id, term: new.replica.term, node: former)
+        report.lagging = LaggingCopies(revision: 7, nodes: lagging)
+        let version = broker.metadata.version
+        broker.take(
+            MetadataChangedRequest(version: version, fromVersion: version, leaders: [report])
+        )
+        for type in [MessageType.preVoteResponse, .voteResponse, .appendResponse] {
+            new.agree(former, type)
+        }
+        new.agree(slow, .heartbeatResponse)
+        let first = try #require(broker.reports.take().leaders.first)
+        #expect((first.lagging?.nodes ?? []) == lagging)
+        broker.shard.tick(10, isLed: false)
+        #expect(new.partition.inSyncCount(new.replica) == 3 - lagging.count)
+
+        new.agree(slow, .appendResponse)
+        #expect(new.partition.inSyncNodes.count == 3)
+    }
+
     @Test func `a batch is not appended while too few copies are in sync`() throws {
         let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
         func produce() throws -> [Int16] {

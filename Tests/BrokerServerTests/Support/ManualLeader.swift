@@ -15,7 +15,8 @@ struct ManualLeader {
     let replica: Replica
     let followers: [NodeID]
 
-    init() throws {
+    /// Wins an election, unless the test wants to play that itself.
+    init(isElected: Bool = true) throws {
         let manual = try ManualBroker()
         for id: Int32 in [2, 3] { manual.broker.played.register(id) }
         manual.broker.played.place("t", on: [1, 2, 3])
@@ -26,6 +27,7 @@ struct ManualLeader {
         followers = replica.configuration.voters.filter { $0 != replica.nodeID }
         manual.broker.manager.campaign(replica.id)
         manual.settle()
+        guard isElected else { return }
         for type in [MessageType.preVoteResponse, .voteResponse, .appendResponse] {
             for follower in followers { agree(follower, type) }
         }
