@@ -141,7 +141,7 @@ public struct ProducerState: Sendable {
     ///
     /// The ones whose last batch lies furthest back in the log are forgotten first, which every
     /// replica does at the same entry; not while they have a transaction open. A forgotten producer
-    /// may go on with any sequence number.
+    /// is judged like one that was never known.
     public init(producersMax: Int = 20_000) {
         self.producersMax = producersMax
     }

@@ -2,6 +2,9 @@ import KafkaProtocol
 import Model
 
 /// What is asked of a transactional id.
+///
+/// `clientVersion` is a level of `transaction.version`, not the version of a request: from 2 on,
+/// each transaction has an epoch of its own.
 enum TransactionRequest: Equatable, Sendable {
     /// A client wants to be the producer from now on.
     ///
