@@ -20,7 +20,11 @@ final class ClientCore {
 
     let loop: any EventLoop
     let options: ClientOptions
-    private var bootstrap: [Address]
+    private let bootstrap: [Address]
+    /// Where connections have ended, the latest last.
+    ///
+    /// Such a broker may take every connection and close it, so the others are asked first.
+    private var endedAt: [Address] = []
     private var links: [Address: Link] = [:]
     /// Brokers that may want a login, and have got none.
     private var doubtful: Set<Address> = []
@@ -87,8 +91,8 @@ final class ClientCore {
             links[address] = .open(connection)
             connection.onClose = { [self, unowned connection] in
                 links[address] = nil
-                // It may take every connection and close it, so the others are asked first now.
-                bootstrap = bootstrap.filter { $0 != address } + bootstrap.filter { $0 == address }
+                let known = Set(bootstrap).union(brokers.values)
+                endedAt = endedAt.filter { $0 != address && known.contains($0) } + [address]
                 if connection.wasLeftAlone { doubtful.insert(address) }
             }
         case .failure(let error):
@@ -109,20 +113,27 @@ final class ClientCore {
     /// Whether any connection is open.
     var isConnected: Bool { links.keys.contains { openConnection(to: $0) != nil } }
 
-    /// Gives a connection to any broker: an open one, or the first that can be opened.
-    func anyConnection(_ completion: @escaping Completion<BrokerConnection>) {
-        for case .open(let connection) in links.values where !connection.isClosed {
-            return completion(.success(connection))
-        }
+    /// The addresses that were given or learned, in the order in which they are called.
+    private var addressesToTry: [Address] {
         var addresses = bootstrap
         for id in brokers.keys.sorted() {
             if let address = brokers[id], !addresses.contains(address) {
                 addresses.append(address)
             }
         }
+        let last = endedAt.filter { addresses.contains($0) }
+        return addresses.filter { !last.contains($0) } + last
+    }
+
+    /// Gives a connection to any broker: an open one, or the first that can be opened.
+    func anyConnection(_ completion: @escaping Completion<BrokerConnection>) {
+        for case .open(let connection) in links.values where !connection.isClosed {
+            return completion(.success(connection))
+        }
+        let addresses = addressesToTry
         var waiter: Completion<BrokerConnection>? = completion
         // A machine that is off refuses nothing, and a tool would give up while it waits for it.
-        for (place, address) in bootstrap.enumerated().dropFirst() {
+        for (place, address) in addresses.enumerated().dropFirst() {
             let callToo = { [self] in
                 guard waiter != nil else { return }
                 connection(to: address) { result in

@@ -148,6 +148,18 @@ import Testing
         for broker in [member, closing] { await broker.stop() }
     }
 
+    @Test func `the only address that was given is left for a broker that it named`() async throws {
+        let (cutOff, client) = try await Self.setUp()
+        let other = try await FakeBroker.start(id: 1)
+        await other.create("news")
+        await cutOff.with { $0.clusterBrokers[1] = other.address }
+        #expect(try await client.describe(topics: nil).topics.map(\.name) == ["orders"])
+        await cutOff.with { $0.mischief = { api, _ in api == .metadata ? .drop : .none } }
+        #expect(try await client.describe(topics: nil).topics.map(\.name) == ["news"])
+        await client.close()
+        for broker in [cutOff, other] { await broker.stop() }
+    }
+
     @Test func `where no leader can be asked, nobody knows who is in sync`() async throws {
         let (broker, client) = try await Self.setUp()
         #expect(
