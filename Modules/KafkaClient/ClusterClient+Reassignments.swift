@@ -65,4 +65,43 @@ extension ClusterClient {
             }
         }
     }
+
+    /// How many copies topics are meant to have, by name: the most of any of their partitions.
+    ///
+    /// A partition that moves lists both its old and its new copies. The old ones count only if
+    /// the cluster does not tell of its moves: too many copies are safer than too few.
+    public func replicationFactors(of topics: [TopicDescription]) async -> [String: Int16] {
+        // Not asked without a reason: a user may lack the right, and refusals are logged.
+        let mayMove = topics.contains { topic in
+            let most = topic.partitions.map(\.replicas.count).max() ?? 0
+            return topic.partitions.contains { $0.inSync.count < most }
+        }
+        var wanted: [PartitionName: Int] = [:]
+        if mayMove, let found = try? await copiesAfterMoves() { wanted = found }
+        var factors: [String: Int16] = [:]
+        for topic in topics {
+            let counts: [Int] = topic.partitions.map {
+                wanted[PartitionName(topic.name, $0.id)] ?? $0.replicas.count
+            }
+            factors[topic.name] = Int16(clamping: max(1, counts.max() ?? 1))
+        }
+        return factors
+    }
+
+    /// How many copies the partitions that move will have; any broker is asked, and only once.
+    private func copiesAfterMoves() async throws(KafkaClientError) -> [PartitionName: Int] {
+        let response: ListPartitionReassignmentsResponse = try await askBroker(
+            .listPartitionReassignments,
+            ListPartitionReassignmentsRequest(),
+            patiently: false
+        ) { ($0.errorCode, $0.errorMessage) }
+        var counts: [PartitionName: Int] = [:]
+        for topic in response.topics {
+            for move in topic.partitions {
+                let name = PartitionName(topic.name, move.partitionIndex)
+                counts[name] = move.replicas.count - move.removingReplicas.count
+            }
+        }
+        return counts
+    }
 }

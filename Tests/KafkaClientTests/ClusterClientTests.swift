@@ -330,6 +330,21 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `copies that are to go do not count for the replication factor`() async throws {
+        let (broker, client) = try await Self.setUp()
+        var topics = try await client.describe(topics: nil).topics
+        #expect(await client.replicationFactors(of: topics) == ["orders": 1])
+        #expect(await broker.with { $0.requests[.listPartitionReassignments, default: 0] } == 0)
+        _ = try await client.reassign([(PartitionName("orders", 0), [1, 2])])
+        topics[0].partitions[0].replicas = [0, 1, 2]
+        #expect(await client.replicationFactors(of: topics) == ["orders": 2])
+        // Without the list of moves, all count.
+        await broker.with { $0.mischief = { _, _ in .drop } }
+        #expect(await client.replicationFactors(of: topics) == ["orders": 3])
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `controllers are added, described and removed`() async throws {
         let (broker, client) = try await Self.setUp()
         for id: Int32 in [1, 2, 3] {

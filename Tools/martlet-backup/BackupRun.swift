@@ -66,6 +66,7 @@ final class BackupRun: Sendable {
             )
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
+        let copies = await client.replicationFactors(of: topics)
         let all = topics.flatMap { topic in
             topic.partitions.map { PartitionName(topic.name, $0.id) }
         }
@@ -82,7 +83,9 @@ final class BackupRun: Sendable {
             throw ToolFailure(.refused, "'\(folder.path)' is the backup of another cluster")
         }
         manifest.cluster = id
-        let known = try topics.map { try Self.known($0, in: manifest) }
+        let known = try topics.map {
+            try Self.known($0, copies: copies[$0.name] ?? 1, in: manifest)
+        }
         try refuseLostFiles(of: known)
         try await refuseLosses(since: known, ends: latest)
         for (topic, earlier) in zip(topics, known) {
@@ -148,15 +151,15 @@ final class BackupRun: Sendable {
     /// What the backup has of a topic; nothing yet for a new one.
     private static func known(
         _ topic: TopicDescription,
+        copies: Int16,
         in manifest: BackupManifest
     ) throws -> BackupManifest.Topic {
         let id = topic.id == .zero ? "" : "\(topic.id)"
-        let copies = topic.partitions.map(\.replicas.count).max() ?? 1
         guard var saved = manifest.topics.first(where: { $0.name == topic.name }) else {
             return BackupManifest.Topic(
                 name: topic.name,
                 id: id,
-                replicationFactor: Int16(clamping: copies),
+                replicationFactor: copies,
                 settings: [:],
                 partitions: []
             )
@@ -168,7 +171,7 @@ final class BackupRun: Sendable {
                 advice: "Choose another folder for the present one."
             )
         }
-        saved.replicationFactor = Int16(clamping: copies)
+        saved.replicationFactor = copies
         return saved
     }
 

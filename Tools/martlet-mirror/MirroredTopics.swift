@@ -172,11 +172,11 @@ struct MirroredTopics {
             guard known.error == nil, known.partitions.count < count else { return false }
             outcome = try await target.createPartitions(of: [topic.name], count: Int32(count)).first
         } else {
-            let copies = topic.partitions.map(\.replicas.count).max() ?? 1
+            let copies = await source.replicationFactors(of: [topic])[topic.name] ?? 1
             let new = NewTopic(
                 name: topic.name,
                 partitions: Int32(count),
-                replicationFactor: replicationFactor ?? Int16(clamping: max(1, copies))
+                replicationFactor: replicationFactor ?? copies
             )
             let fewer = replicationFactor == nil ? brokers : nil
             outcome = try await target.create(new, orFitTo: fewer) {
