@@ -199,6 +199,9 @@ import Testing
         }
         #expect(next.baseOffset == 1)
         #expect(try await epoch() > old)
+        let stale = ServingTests.fetchRequest("t", 0, epoch: old)
+        let late = try await ServingTests.fetch(client, stale)
+        #expect(late.errorCode == KafkaError.fencedLeaderEpoch.rawValue)
 
         var request = ServingTests.fetchRequest("t", 1)
         request.topics[0].partitions[0].lastFetchedEpoch = old

@@ -333,7 +333,7 @@ import Testing
         let cases: [(FetchRequest, KafkaError)] = [
             (Self.fetchRequest("t", 2), .offsetOutOfRange),
             (Self.fetchRequest("t", -1), .offsetOutOfRange),
-            (Self.fetchRequest("t", 0, epoch: 0), .fencedLeaderEpoch),
+            (Self.fetchRequest("t", 0, epoch: 0), KafkaError.none),
             (Self.fetchRequest("t", 0, epoch: 99), .unknownLeaderEpoch),
             (Self.fetchRequest("unknown", 0), .unknownTopicOrPartition),
         ]
