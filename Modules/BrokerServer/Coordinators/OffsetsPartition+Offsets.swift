@@ -105,11 +105,13 @@ extension OffsetsPartition {
             if one.offset.metadata.utf8.count > settings.offsetMetadataBytesMax {
                 return .offsetMetadataTooLarge
             }
-            if store.offset(id, one.topic, one.partition) == nil { count += 1 }
+            if store.offset(id, one.topic, one.partition) == nil {
+                count += 1
+                if count > settings.groupOffsetsMax { return .invalidCommitOffsetSize }
+            }
             // What a record has beside its texts takes less than 64 bytes.
             bytes += id.utf8.count + one.topic.utf8.count + one.offset.metadata.utf8.count + 64
-            let isTooMuch = count > settings.groupOffsetsMax || bytes > settings.commitBytesMax
-            return isTooMuch ? .invalidCommitOffsetSize : nil
+            return bytes > settings.commitBytesMax ? .invalidCommitOffsetSize : nil
         }
     }
 

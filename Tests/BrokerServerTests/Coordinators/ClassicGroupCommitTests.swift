@@ -41,6 +41,18 @@ struct ClassicGroupCommitTests {
         #expect(driver.table.store.groups[name]?.offsetCount == 100)
     }
 
+    @Test func `a group that has all the offsets it may have can still move them`() {
+        var settings = ConsumerGroupSettings.quick
+        settings.groupOffsetsMax = 2
+        let driver = OffsetsPartitionDriver(settings)
+        driver.log.lead(term: 1)
+        var results: [KafkaError?] = []
+        driver.table.commit("g", offsets(2), by: anybody) { results = $0 }
+        #expect(results == [nil, nil])
+        driver.table.commit("g", offsets(3).reversed(), by: anybody) { results = $0 }
+        #expect(results == [.invalidCommitOffsetSize, nil, nil])
+    }
+
     @Test func `what would fill the log is refused`() {
         var settings = ConsumerGroupSettings.quick
         settings.commitBytesMax = 1_000
