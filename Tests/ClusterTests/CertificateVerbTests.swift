@@ -249,6 +249,30 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a certificate is due although an older one lasts longer`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--broker", "1=b1")
+                _ = try await desk.done("renew", "--days", "20")
+                let said = try await desk.done("renew", "--within", "30")
+                for file in ["b1/server.crt", "b1/peer.crt", "admin/client.crt"] {
+                    #expect(said.contains(file), "\(said)")
+                }
+                #expect(try await desk.done("renew", "--within", "30") == "nothing is due\n")
+            }
+        }
+
+        @Test func `a certificate stays due if its successor was not written`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--client", "admin", "--days", "10")
+                let obstacle = "\(desk.store)/clients/admin/client.crt.new"
+                try Places.makeFolder(obstacle)
+                let failed = try await desk.cert("renew", "--within=30", "--out", desk.store)
+                #expect(failed.exit == .status(1), "\(failed.report)")
+                Places.remove(obstacle)
+                #expect(try await desk.done("renew", "--within=30").contains("admin/client.crt"))
+            }
+        }
+
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
                 let etc = try await desk.prepareMachine()

@@ -184,6 +184,17 @@ struct CertificateStore {
 
     // MARK: Certificates
 
+    /// Whether a certificate in the folder of a machine or a client ends before a time.
+    ///
+    /// - Parameter end: seconds since 1970.
+    func hasFile(of name: String, endingBefore end: Int64) -> Bool {
+        let (machine, client) = (folder(of: name), folder(ofClient: name))
+        for path in ["\(machine)/server.crt", "\(machine)/peer.crt", "\(client)/client.crt"] {
+            if let found = try? certificate(path), found.validity.notAfter < end { return true }
+        }
+        return false
+    }
+
     /// Makes `NAME.key` and `NAME.crt`, as far as they are missing, wrong or to be renewed.
     private func provide(
         _ name: String,

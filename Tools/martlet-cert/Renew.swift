@@ -54,11 +54,11 @@ struct Renew: ToolCommand {
             guard !name.isEmpty || former.contains(where: { !$0.1.isEmpty }) else { return }
             if let within {
                 let end = Terminal.wallClockMilliseconds / 1_000 + Int64(within) * 86_400
-                // Each authority's latest one is in use.
                 let isSoon = former.contains { _, issued in
                     issued.map(\.validity.notAfter).max().map { $0 < end } ?? false
                 }
-                guard isSoon else { return }
+                // The one that lasts longest may be an older one, or may never have been written.
+                guard isSoon || store.hasFile(of: candidate, endingBefore: end) else { return }
             }
             try provide()
             count += 1
