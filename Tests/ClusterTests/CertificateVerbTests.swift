@@ -273,6 +273,15 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a serial number is revoked as openssl shows it`() async throws {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--client", "app")
+                let serial = try desk.certificate("clients/app/client.crt").serial
+                let shown = "\(serial.prefix(2)):\(serial.dropFirst(2))".uppercased()
+                #expect(try await desk.done("revoke", shown).contains("revoked \(serial)"))
+            }
+        }
+
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
                 let etc = try await desk.prepareMachine()

@@ -84,7 +84,9 @@ struct StoredAuthority {
     ///
     /// - Parameter name: a machine's or client's name, or a serial number; nil for all.
     func issued(to name: String? = nil) throws -> [Certificate] {
-        try SmallFiles.names(in: "\(folder)/issued").compactMap { file in
+        // openssl and browsers show capitals, or colons.
+        let serial: String? = name?.lowercased().filter { $0 != ":" }
+        return try SmallFiles.names(in: "\(folder)/issued").compactMap { file in
             guard file.hasSuffix(".crt"), let text = try SmallFiles.read("\(folder)/issued/\(file)")
             else { return nil }
             let found = try certificates(of: "\(folder)/issued/\(file)") {
@@ -92,7 +94,7 @@ struct StoredAuthority {
             }
             // A subject has room for only the first 64 letters of a machine's name.
             let owner = found.hosts.first.map(DaemonPlace.canonical) ?? found.commonName
-            let isMeant = name == nil || owner == name || found.serial == name
+            let isMeant = name == nil || owner == name || found.serial == serial
             return try isMeant && !hasRevoked(found) ? found : nil
         }
     }
