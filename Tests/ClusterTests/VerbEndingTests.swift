@@ -79,6 +79,16 @@ extension ClusterTests {
             }
         }
 
+        @Test func `bench sends all its records without acknowledgements`() async throws {
+            try await run("bench-no-acks") { cluster in
+                for size in [1, 65_536] {
+                    let load = "--acks none --records 300 --in-flight 2 --batch-size \(size)"
+                    let said = try await cluster.succeed("bench", "\(load) --duration 600 --json")
+                    #expect(said.contains("\"records\": 300, \"failed\": 0"), "\(said)")
+                }
+            }
+        }
+
         @Test func `an interrupted restore names the topic that is not whole`() async throws {
             try await run("restore-interrupted") { cluster in
                 try await cluster.succeed("backup", "a --to files")

@@ -42,16 +42,23 @@ final class ProduceLoad: Sendable {
         settings.bufferedBytesMax = 1 << 30
         settings.linger = options.rate == nil ? .zero : .milliseconds(1)
         let source = NIOLoopBoundSource(options: options, partitions: partitions)
+        let hasAnswers = settings.acks != Acks.none
         let producer = await Producer(client, options: settings) { [self] producer, report in
             take(report)
-            source.fill(producer)
+            // Without answers the report comes while `fill` is still at work.
+            if hasAnswers { source.fill(producer) }
         }
         let start = NIODeadline.now()
         let cpu = ProcessorTime.now()
         producer.onLoop { source.start($0) }
         let progress = Progress(title: title, seconds: options.duration)
         while source.isRunning {
-            try await Task.sleep(for: .milliseconds(100))
+            if source.waitsForBrokers {
+                await producer.flush()
+                producer.onLoop { source.resume($0) }
+            } else {
+                try await Task.sleep(for: .milliseconds(hasAnswers ? 100 : 1))
+            }
             let soFar = shared.withLock { ($0.bytes, $0.records, $0.firstError) }
             let seconds = Double((NIODeadline.now() - start).nanoseconds) / 1e9
             progress.show(seconds: seconds, bytes: soFar.0, records: soFar.1)
@@ -84,12 +91,14 @@ final class ProduceLoad: Sendable {
 
 /// Makes the records; the tag of each is the time at which it was made.
 ///
-/// - Thread: `fill` and `start` on the client's event loop; the rest anywhere.
+/// - Thread: `fill`, `start` and `resume` on the client's event loop; the rest anywhere.
 private final class NIOLoopBoundSource: Sendable {
     private struct State {
         var partition = 0
         var bytes = 0
         var made = 0
+        /// Batches that get no answer, and that the brokers may not have read yet.
+        var unread = 0
         var started = NIODeadline.now()
         var isTimerPlanned = false
     }
@@ -119,11 +128,23 @@ private final class NIOLoopBoundSource: Sendable {
         fill(producer)
     }
 
+    /// Whether nothing more is made before `resume`: no answers hold the load back.
+    var waitsForBrokers: Bool { state.withLock { $0.unread } >= options.inFlight }
+
+    /// Goes on after the brokers have read all that was sent.
+    func resume(_ producer: LoopProducer) {
+        state.withLock { $0.unread = 0 }
+        fill(producer)
+    }
+
     /// Adds records until enough batches are in flight, or the rate is kept.
     func fill(_ producer: LoopProducer) {
         state.withLock { state in
             let milliseconds = Terminal.wallClockMilliseconds
-            while isRunning, producer.unfinishedBatches < options.inFlight, !producer.isFull {
+            let hasAnswers = options.acks.value != Acks.none
+            while isRunning {
+                let inFlight = hasAnswers ? producer.unfinishedBatches : state.unread
+                guard inFlight < options.inFlight, !producer.isFull else { return }
                 if let records = options.records, state.made >= records { return stop() }
                 guard state.made < allowed(state) else { return plan(producer, &state) }
                 let value = values[state.made & 15]
@@ -139,6 +160,7 @@ private final class NIOLoopBoundSource: Sendable {
                 // A partition gets a whole batch before the next one's turn.
                 if state.bytes >= options.batchSize {
                     state.bytes = 0
+                    if !hasAnswers { state.unread += 1 }
                     state.partition = (state.partition + 1) % partitions.count
                 }
             }
