@@ -89,6 +89,20 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a bench that is killed leaves no file`() async throws {
+            let folder = try Places.makeDirectory("bench-disk")
+            defer { Places.remove(folder) }
+            let tool = try Places.product("martlet-bench")
+            let line = """
+                mkdir disk; '\(tool)' --disk disk --bootstrap 127.0.0.1:1 &
+                writes() { find -L /proc/$!/fd -maxdepth 1 -size +1M | grep -q .; }
+                while [ -e /proc/$!/exe ] && ! writes; do :; done
+                kill -9 $!; wait; rmdir disk
+                """
+            let ended = try await runCommand("sh", ["-c", line], in: folder)
+            #expect(access("\(folder)/disk", F_OK) != 0, "\(ended.report)")
+        }
+
         @Test func `an interrupted restore names the topic that is not whole`() async throws {
             try await run("restore-interrupted") { cluster in
                 try await cluster.succeed("backup", "a --to files")

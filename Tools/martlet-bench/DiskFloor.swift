@@ -28,10 +28,9 @@ struct DiskFloor: Sendable {
                 advice: "--disk needs a folder on the brokers' disk that you may write to."
             )
         }
-        defer {
-            close(file)
-            unlink(path)
-        }
+        // At once, so that an interrupted run leaves nothing on the brokers' disk.
+        unlink(path)
+        defer { close(file) }
         let size = 256 << 20
         let piece = [UInt8](repeating: 0x5a, count: 1 << 20)
         // Written once beforehand: syncing a file that grows would measure its growth.
