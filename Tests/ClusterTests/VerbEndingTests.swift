@@ -103,6 +103,21 @@ extension ClusterTests {
             #expect(access("\(folder)/disk", F_OK) != 0, "\(ended.report)")
         }
 
+        @Test func `a member with --exit gives up a partition without a leader`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 3
+            try await TestCluster.run("share-no-leader", shape) { cluster in
+                try await cluster.succeed("topic", "create a --partitions 6 --replication-factor 1")
+                try await cluster.succeed("group", "reset q a --share --to earliest --yes")
+                cluster.broker(2).send(SIGKILL)
+                // At first the coordinator may be away, too.
+                try await eventually("it names a partition", within: .seconds(120)) {
+                    let read = try await cluster.attempt("consume", "a --share q -e --timeout 3")
+                    return read.exit == .status(69) && read.errors.contains("what is left")
+                }
+            }
+        }
+
         @Test func `an interrupted restore names the topic that is not whole`() async throws {
             try await run("restore-interrupted") { cluster in
                 try await cluster.succeed("backup", "a --to files")

@@ -108,7 +108,7 @@ struct Consume: ToolCommand {
                     outcome: ack ?? .accept,
                     limit: count,
                     exits: exit
-                ).run()
+                ).run(patience: .seconds(cluster.timeout))
             }
             let described = try await client.describe(topic: topic)
             let known = described.partitions.map(\.id)

@@ -53,7 +53,8 @@ final class SharedPrinting: Sendable {
     /// What is held at a time, and so cannot go to other members while the output is slow.
     private static let heldMax = 200
 
-    func run() async throws {
+    /// - Parameter patience: how long `--exit` waits for partitions that do not answer.
+    func run(patience: Duration) async throws {
         let partitions = try await client.describe(topic: topic).partitions.map {
             PartitionName(topic, $0.id)
         }
@@ -83,7 +84,7 @@ final class SharedPrinting: Sendable {
         defer { reader.cancel() }
         var failure: (any Error)?
         do {
-            try await print(events, of: consumer, partitions) { input.yield(.lookAtLag) }
+            try await print(events, of: consumer, partitions, patience) { input.yield(.lookAtLag) }
         } catch {
             failure = error
         }
@@ -105,12 +106,14 @@ final class SharedPrinting: Sendable {
         _ events: AsyncStream<Event>,
         of consumer: ShareConsumer,
         _ partitions: [PartitionName],
+        _ patience: Duration,
         lookAtLag: @escaping @Sendable () -> Void
     ) async throws {
         var left = limit ?? .max
         var notAsked = max(0, left - Self.heldMax)
         consumer.request(left - notAsked)
         if exits { lookAtLag() }
+        var deadline = ContinuousClock.now + patience
         for await event in events {
             switch event {
             case .consumer(.records):
@@ -129,8 +132,14 @@ final class SharedPrinting: Sendable {
                 if error.isUnreachable { Terminal.say("martlet consume: \(error); trying again") }
             case .consumer(.assigned), .consumer(.lost): break
             case .lookAtLag:
-                let offsets = try await client.shareOffsets(ofGroup: group)
-                if partitions.allSatisfy({ offsets[$0]?.lag == 0 }) { return }
+                let (offsets, silent) = try await client.shareOffsetsAndGaps(ofGroup: group)
+                let undone = partitions.filter { offsets[$0]?.lag != 0 }
+                guard let first = undone.first else { return }
+                if !silent.isSuperset(of: undone) {
+                    deadline = ContinuousClock.now + patience
+                } else if ContinuousClock.now > deadline {
+                    throw KafkaClientError.timedOut("\(first) does not say what is left")
+                }
                 Task {
                     try await Task.sleep(for: .milliseconds(250))
                     lookAtLag()
