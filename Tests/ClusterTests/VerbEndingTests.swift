@@ -118,6 +118,26 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a member that is interrupted before its end has no success`() async throws {
+            try await run("share-interrupted") { cluster in
+                try await cluster.succeed("group", "reset q a --share --to earliest --yes")
+                let log = "\(cluster.directory)/said"
+                let member = try ChildProcess(
+                    Places.product("martlet-consume"),
+                    ["a", "--share", "q", "--count", "201", "--bootstrap", cluster.bootstrap],
+                    environment: commandEnvironment(),
+                    output: log,
+                    errors: log
+                )
+                defer { member.end() }
+                try await eventually("it prints", within: .seconds(60)) {
+                    readFile(log).contains("200\n")
+                }
+                member.send(SIGTERM)
+                #expect(try await member.waitForExit(within: .seconds(60)) == .status(1))
+            }
+        }
+
         @Test func `an interrupted restore names the topic that is not whole`() async throws {
             try await run("restore-interrupted") { cluster in
                 try await cluster.succeed("backup", "a --to files")

@@ -36,6 +36,7 @@ final class SharedPrinting: Sendable {
     ///
     /// Those of many fetches are acknowledged together: each acknowledgement waits for a commit.
     private let arrived = Mutex<[SharedRecord]>([])
+    private let isInterrupted = Mutex(false)
 
     init(
         client: ClusterClient,
@@ -67,7 +68,8 @@ final class SharedPrinting: Sendable {
         let signals = [SIGINT, SIGTERM].map { number in
             signal(number, SIG_IGN)
             let source = DispatchSource.makeSignalSource(signal: number)
-            source.setEventHandler { @Sendable in
+            source.setEventHandler { @Sendable [self] in
+                self.isInterrupted.withLock { $0 = true }
                 signal(number, SIG_DFL)
                 input.finish()
             }
@@ -90,6 +92,10 @@ final class SharedPrinting: Sendable {
         }
         await consumer.close()
         if let failure { throw failure }
+        // For a member without an end of its own, a signal is the usual end.
+        if exits || limit != nil, isInterrupted.withLock({ $0 }) {
+            throw ToolFailure(.refused, "interrupted: records may be left")
+        }
     }
 
     /// Says once that dead letters wait: they are not done, so `--exit` waits for them, too.
