@@ -26,7 +26,7 @@ public struct JournalOptions: ParsableArguments {
     /// How far back.
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("How far to look back, in journalctl's words.", valueName: "time")
+        help: ArgumentHelp("How far to look back: -5h, @2026-12-17T10:00.", valueName: "time")
     )
     public var since = "-1d"
 
