@@ -84,6 +84,14 @@ import Testing
         try client.verify(answer)
     }
 
+    @Test(arguments: ["a,\u{301}b", "a=\u{301}b", "a\u{600}", "a\u{600},b"])
+    func `a name is read as it was sent, whatever stands beside a separator`(name: String) throws {
+        let client = ScramClient(.scramSHA256, user: name, password: "pencil", nonce: "abc")
+        let first = try ScramClientFirst(client.firstMessage)
+        #expect(bytes(first.user) == bytes(name))
+        #expect(first.nonce == "abc")
+    }
+
     @Test func `older librdkafka, which sends its own nonce twice, can log in`() throws {
         let server = ScramServer(
             try ScramClientFirst(bytes("n,,n=u,r=abc")),

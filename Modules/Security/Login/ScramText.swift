@@ -30,9 +30,12 @@ struct ScramText {
 
     /// Reads up to the next comma, or to the end.
     mutating func field() -> Substring {
-        let field = rest.prefix { $0 != "," }
-        rest = rest[field.endIndex...].dropFirst()
-        return field
+        // Not by characters: a comma can be one character together with its neighbor.
+        let scalars = rest.unicodeScalars
+        let end = scalars.firstIndex(of: ",") ?? scalars.endIndex
+        let next = end == scalars.endIndex ? end : scalars.index(after: end)
+        rest = Substring(scalars[next...])
+        return Substring(scalars[..<end])
     }
 
     /// Reads the value of the attribute that has to come next.
@@ -83,15 +86,16 @@ struct ScramText {
 
     /// Reads such a name; nil if an equals sign stands alone.
     static func unescaped(_ text: Substring) -> String? {
-        let parts = text.split(separator: "=", omittingEmptySubsequences: false)
-        var name = String(parts[0])
+        let parts = Array(text.utf8)
+            .split(separator: UInt8(ascii: "="), omittingEmptySubsequences: false)
+        var name = String(decoding: parts[0], as: UTF8.self)
         for part in parts.dropFirst() {
-            switch part.prefix(2) {
+            switch String(decoding: part.prefix(2), as: UTF8.self) {
             case "2C": name += ","
             case "3D": name += "="
             default: return nil
             }
-            name += part.dropFirst(2)
+            name += String(decoding: part.dropFirst(2), as: UTF8.self)
         }
         return name
     }
