@@ -6,6 +6,9 @@ import NIOCore
 /// Kafka takes the requests of a connection one after the other. So a client may send a request
 /// that builds on a change before that change is answered. Batches, acknowledgements and the
 /// requests of members and transactions are not counted: their partition keeps them in order.
+///
+/// But JoinGroup and SyncGroup wait for each other. Their answers can have a megabyte, and count
+/// only when they are back from the group's shard: by then thousands more could have begun.
 struct ChangesUnderWay {
     private enum Kind {
         /// A consumer's offsets. Its heartbeats and further commits go on meanwhile.
@@ -19,6 +22,7 @@ struct ChangesUnderWay {
         case alone
     }
 
+    private var joinsAndSyncs = 0
     private var commits = 0
     private var adminChanges = 0
     /// The API of all that `adminChanges` counts.
@@ -45,14 +49,16 @@ struct ChangesUnderWay {
 
     /// Whether a request has to wait.
     func holdBack(_ frame: ByteBuffer) -> Bool {
-        guard commits + adminChanges > 0, let key: Int16 = frame.getInteger(at: frame.readerIndex),
+        guard joinsAndSyncs + commits + adminChanges > 0,
+            let key: Int16 = frame.getInteger(at: frame.readerIndex),
             let api = ApiKey(rawValue: key)
         else { return false }
+        if joinsAndSyncs > 0, Self.isJoinOrSync(api) { return true }
         let kind = Self.kind(of: api)
         if adminChanges > 0 {
             return api != adminAPI || (kind == .alone && !isForOtherTopics(api, frame))
         }
-        return api == .offsetFetch || kind == .sideBySide || kind == .alone
+        return commits > 0 && (api == .offsetFetch || kind == .sideBySide || kind == .alone)
     }
 
     /// Whether this request and all changes under way configure topics, and no two the same one.
@@ -86,6 +92,7 @@ struct ChangesUnderWay {
     }
 
     private mutating func count(_ api: ApiKey, _ step: Int) {
+        if Self.isJoinOrSync(api) { joinsAndSyncs += step }
         guard let kind = Self.kind(of: api) else { return }
         if kind == .commit {
             commits += step
@@ -93,6 +100,10 @@ struct ChangesUnderWay {
             adminChanges += step
             adminAPI = api
         }
+    }
+
+    private static func isJoinOrSync(_ api: ApiKey) -> Bool {
+        api == .joinGroup || api == .syncGroup
     }
 
     private static func kind(of api: ApiKey) -> Kind? {

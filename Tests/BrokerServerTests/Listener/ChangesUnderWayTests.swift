@@ -63,6 +63,15 @@ import Testing
         #expect(waits(.deleteGroups, behind: .offsetCommit))
     }
 
+    @Test(arguments: [ApiKey.joinGroup, .syncGroup])
+    func `joins and syncs hold back only each other`(earlier: ApiKey) {
+        #expect(waits(.joinGroup, behind: earlier))
+        #expect(waits(.syncGroup, behind: earlier))
+        for api: ApiKey in [.heartbeat, .leaveGroup, .offsetFetch, .createTopics] {
+            #expect(!waits(api, behind: earlier))
+        }
+    }
+
     @Test func `batches, commits and new topics do not wait for their like`() {
         for api: ApiKey in [.produce, .offsetCommit, .createTopics] {
             #expect(!waits(api, behind: api))
