@@ -83,6 +83,9 @@ final class ClientMemory {
     /// Whether nothing is left, not even of what is kept aside.
     var isExhausted: Bool { held >= budget }
 
+    /// Whether clients hold one and a half times `client_memory_bytes`.
+    var isFarOverBudget: Bool { held >= 2 * budget }
+
     /// How many connections wait for memory.
     var waitingCount: Int { waiting.count }
 

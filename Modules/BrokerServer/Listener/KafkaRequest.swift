@@ -67,6 +67,8 @@ struct KafkaRequest {
     private func finish(_ response: KafkaResponse?) {
         if let part {
             part.whole.answered(part.place, response)
+        } else if let response, lacksMemory(for: response) {
+            close(.noMemory(api))
         } else {
             connection.complete(
                 self,
@@ -74,6 +76,16 @@ struct KafkaRequest {
                 response?.hasError == true ? .error : .ok
             )
         }
+    }
+
+    /// Whether an answer is too long to be kept while clients hold far more than they may.
+    ///
+    /// Many requests can begin before the first of their answers is counted, for instance while
+    /// another shard is asked. Fetches have limits of their own for that.
+    private func lacksMemory(for response: KafkaResponse) -> Bool {
+        !KafkaRequests.fetchesRecords(api.rawValue) && !connection.isClosed
+            && response.count > max(memory, ClientMemory.smallMax)
+            && connection.broker.memory.isFarOverBudget
     }
 
     /// A writer that already holds room for the size and the response header.
@@ -111,6 +123,8 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
     case tooManyItems(ApiKey, limit: Int)
     /// The request asks for more than one answer may tell.
     case answerTooLong(ApiKey, limit: Int)
+    /// Clients hold so much memory that a long answer cannot be kept.
+    case noMemory(ApiKey)
     /// A produce with acks=0 failed, and closing is the only way to tell the client.
     case unacknowledgedError(KafkaError)
     /// A request did not arrive whole in time.
@@ -145,6 +159,7 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .unsupportedVersion: "unsupported_version"
         case .tooManyItems: "too_many_items"
         case .answerTooLong: "answer_too_long"
+        case .noMemory: "no_memory"
         case .unacknowledgedError: "acks_0_error"
         case .unfinished: "unfinished"
         case .unread: "unread"
@@ -170,6 +185,7 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .tooManyItems(let api, let limit): "\(api) request with more than \(limit) elements"
         case .answerTooLong(let api, let limit):
             "\(api) request that asks for an answer of more than \(limit) bytes"
+        case .noMemory(let api): "client_memory_bytes has no room for a long answer to \(api)"
         case .unacknowledgedError(let error): "produce with acks=0 failed: \(error)"
         case .unfinished(let time):
             "a request was not complete after \(time.nanoseconds / 1_000_000_000) s"

@@ -28,11 +28,14 @@ import Testing
     }
 
     /// Makes a group of one member, whose description has this many bytes and a few more.
+    ///
+    /// - Returns: a short request for the member's assignment.
+    @discardableResult
     private static func makeGroup(
         _ name: String,
         bytes: Int,
         _ client: TestClient
-    ) async throws {
+    ) async throws -> SyncGroupRequest {
         var offered = JoinGroupRequest.JoinGroupRequestProtocol()
         offered.name = "range"
         offered.metadata = ByteBuffer(string: "topics")
@@ -54,6 +57,8 @@ import Testing
         sync.assignments = [share]
         let synced = try await client.call(.syncGroup, 2, sync, SyncGroupResponse.self)
         try #require(synced.errorCode == 0)
+        sync.assignments = []
+        return sync
     }
 
     private static func describeGroups(_ names: [String]) -> DescribeGroupsRequest {
@@ -123,6 +128,25 @@ import Testing
         try await client.waitForClose()
         let words = "describeGroups request that asks for an answer of more than 1048576 bytes"
         #expect(broker.log.texts.contains { $0.contains(words) }, "\(broker.log.texts)")
+        try await Self.waitUntilNothingIsHeld(broker)
+        try await broker.stop()
+    }
+
+    @Test func `far over the budget only short answers are kept`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        try await Self.makeCoordinator(broker, client)
+        let long = try await Self.makeGroup("long", bytes: 50_000, client)
+        let short = try await Self.makeGroup("short", bytes: 50, client)
+        try await broker.reference.run { $0.memory.change(by: 1 << 30) }
+        let other = try await broker.client()
+        let synced = try await other.call(.syncGroup, 2, short, SyncGroupResponse.self)
+        #expect(synced.errorCode == 0)
+        try await other.push(TestClient.frame(.syncGroup, 2, long))
+        try await other.waitForClose()
+        #expect(broker.log.texts.contains { $0.contains("no room for a long answer to syncGroup") })
+        try await broker.reference.run { $0.memory.change(by: -(1 << 30)) }
+        await client.close()
         try await Self.waitUntilNothingIsHeld(broker)
         try await broker.stop()
     }
