@@ -11,7 +11,7 @@ struct Quota: ToolCommand {
         discussion: """
             The limits are producer_byte_rate and consumer_byte_rate in bytes a second, which may \
             have a unit, request_percentage, where 100 is all the time of one processor core, and \
-            controller_mutation_rate: partitions created and deleted in a second, not counting \
+            controller_mutation_rate: partitions created and deleted in a second, including \
             topics that are created at their first use. A client that is \
             over one is answered, told how long to wait, and not read meanwhile. Over \
             consumer_byte_rate, its first fetch on a new connection gets no records. An address \

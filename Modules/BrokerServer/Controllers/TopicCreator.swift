@@ -129,7 +129,7 @@ final class TopicCreator {
     /// - Parameter refused: called when it must not exist, with the error that clients are told.
     func createForClient(
         _ name: String,
-        of requester: Requester,
+        of request: KafkaRequest,
         refused: @escaping (KafkaError) -> Void = { _ in }
     ) -> Bool {
         let (isUnderWay, mayCreate) = limits.creations.withLock { creations in
@@ -142,7 +142,8 @@ final class TopicCreator {
             defaultPartitions,
             replicas: defaultReplicationFactor
         )
-        create(topic, for: requester) { code in
+        request.countMutations(Int(defaultPartitions))
+        create(topic, for: request.requester) { code in
             // Others may pass: a broker comes back, the controllers elect their leader.
             if code == KafkaError.policyViolation.rawValue { refused(.policyViolation) }
         }

@@ -131,23 +131,29 @@ enum MetadataHandler {
         guard !missing.isEmpty else { return describe(broker, request, body) }
         var errors: [String: KafkaError] = [:]
         var created: [String] = []
+        var postponed = 0
         let mayCreateAll = request.access.operations(on: .cluster).contains(.create)
         for name in missing {
             guard mayCreateAll || request.allows(.create, .topic(name)) else {
                 errors[name] = .topicAuthorizationFailed
                 continue
             }
-            let isAsked = broker.topicCreator.createForClient(name, of: request.requester) {
+            guard request.mutationWait == 0 else {
+                errors[name] = .leaderNotAvailable
+                continue
+            }
+            let isAsked = broker.topicCreator.createForClient(name, of: request) {
                 errors[name] = $0
             }
             if isAsked {
                 created.append(name)
             } else {
+                postponed += 1
                 // Clients ask again after this one, and find the topic or another second's turn.
                 errors[name] = .leaderNotAvailable
             }
         }
-        broker.topicCreator.logPostponed(errors.values.count { $0 == .leaderNotAvailable })
+        broker.topicCreator.logPostponed(postponed)
         broker.metadata.wait(
             for: { created.allSatisfy { errors[$0] != nil || broker.leaders.areKnown(of: $0) } },
             atMost: rest(of: creationWait, request),

@@ -194,6 +194,12 @@ extension KafkaRequest {
         return changes.count
     }
 
+    /// Counts the partitions of a topic that is created at its first use.
+    func countMutations(_ partitions: Int) {
+        guard !connection.broker.quotas.areNone else { return }
+        _ = connection.share(of: clientID).mutation?.use(partitions, at: .now())
+    }
+
     /// For how many milliseconds the client may change no more partitions.
     var mutationWait: Int32 {
         guard !connection.broker.quotas.areNone else { return 0 }

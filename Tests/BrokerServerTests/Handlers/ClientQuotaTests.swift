@@ -314,6 +314,25 @@ struct ClientQuotaTests {
         try await broker.stop()
     }
 
+    @Test func `topics that are created at their first use count as changes`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.reference.run { broker in
+            let change = Self.limit(["controller_mutation_rate": "0.001"])
+            _ = (broker.controllers as? TestController)?.commit(change)
+        }
+        let client = try await broker.client()
+        var request = MetadataRequest()
+        request.allowAutoTopicCreation = true
+        request.topics = ["a", "b"].map { name in
+            var topic = MetadataRequest.MetadataRequestTopic()
+            topic.name = name
+            return topic
+        }
+        let answer = try await client.call(.metadata, 9, request, MetadataResponse.self)
+        #expect(answer.topics.map(\.errorCode) == [0, KafkaError.leaderNotAvailable.rawValue])
+        try await broker.stop()
+    }
+
     @Test func `an address that connects too often is not let in, and others are`() {
         let quotas = ClientQuotas(SharedLimits(TestBroker.brokerOptions { _ in }))
         let now = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
