@@ -208,8 +208,10 @@ enum MetadataHandler {
             response.clusterAuthorizedOperations = AuthorizedOperations.cluster(access)
         }
         if body.includeTopicAuthorizedOperations {
-            for place in response.topics.indices where response.topics[place].errorCode == 0 {
-                let name = response.topics[place].name ?? ""
+            // Also for a topic that does not exist, as in Kafka: kafka-python 2 fails without them.
+            let refused = KafkaError.topicAuthorizationFailed.rawValue
+            for place in response.topics.indices where response.topics[place].errorCode != refused {
+                guard let name = response.topics[place].name else { continue }
                 response.topics[place].topicAuthorizedOperations =
                     AuthorizedOperations.topic(name, access)
             }

@@ -85,6 +85,26 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a client is told its rights on a topic that does not exist`() async throws {
+        let broker = try await Self.start()
+        try await broker.createTopic("theirs")
+        let client = try await broker.client()
+        try await Self.set(broker, Self.allow(.write, .topic("mine")))
+        let names = ["mine", "theirs", "absent"]
+        let wanted: [MetadataRequest.MetadataRequestTopic] = names.map { name in
+            AccessSamples.with(.init()) { $0.name = name }
+        }
+        let topics = try await Self.metadata(client) {
+            $0.topics = wanted
+            $0.allowAutoTopicCreation = false
+            $0.includeTopicAuthorizedOperations = true
+        }
+        let rights: Int32 = 1 << 4 | 1 << 8
+        #expect(topics.map(\.errorCode) == [3, 29, 29])
+        #expect(topics.map(\.topicAuthorizedOperations) == [rights, Int32.min, Int32.min])
+        try await broker.stop()
+    }
+
     @Test func `the id of a hidden topic is refused like one that no topic has`() async throws {
         let broker = try await Self.start()
         try await broker.createTopic("theirs")
