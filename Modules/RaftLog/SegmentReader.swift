@@ -236,9 +236,9 @@ struct SegmentReader {
                 // Even if it reaches beyond `below`: no bytes would mean that there are no records.
                 if chosen.isEmpty, row.flags.contains(.lost) { throw lost(row, in: span) }
                 guard row.isBatch else { continue }
-                let size = row.logEnd - first.position
-                guard row.nextOffset <= below, chosen.isEmpty || size <= UInt64(maxBytes),
-                    !row.flags.contains(.lost)
+                // A lost row has the position of its gap, which may begin before the first batch.
+                guard !row.flags.contains(.lost), row.nextOffset <= below,
+                    chosen.isEmpty || row.logEnd <= first.position + UInt64(maxBytes)
                 else { break search }
                 chosen.append(row)
             }

@@ -116,6 +116,28 @@ import Testing
         }
     }
 
+    @Test(arguments: lengths)
+    func `a fetch across a damaged row gives only the right batches`(length: Int) throws {
+        let source = try Harness()
+        let log = try source.create(1001, isAlone: true)
+        let batches: [BatchPayload?] = (0..<6).map { _ in makeBatch() }
+        try source.append(log, term: 1, batches, commit: 6)
+        source.files.restart(after: .nothing)
+        var whole: [UInt8] = []
+        func damaged(_ files: MemoryFiles) throws -> Harness {
+            let harness = try settled(files)
+            whole = try harness.readBatches(from: 1, below: 6, maxBytes: 1000)
+            let store = try #require(harness.directory.writer.store(of: 1001))
+            let path = SegmentPath.of(store.directory, 1, "entries")
+            #expect(files.flipBit(of: path, at: 8 * Int(SegmentPath.rowPosition(3, first: 1))))
+            return harness
+        }
+        try sweep(source.files, length: length, prepare: damaged) { harness in
+            let bytes = try harness.readBatches(from: 1, below: 6, maxBytes: 1000)
+            #expect(!bytes.isEmpty && whole.starts(with: bytes))
+        }
+    }
+
     private func settled(_ files: MemoryFiles) throws -> Harness {
         let harness = try Harness(files)
         harness.run()
