@@ -315,7 +315,8 @@ extension RaftManager {
                     manager.sender?.send(replica.id, answer, chain: copied.mark, on: .catchUp)
                     manager.metrics.catchUpBytes.add(bytes.count)
                     manager.scheduleFlush()
-                case .failure(let error): replica.readFailed(error)
+                case .failure(let error):
+                    replica.readFailed(error, at: error.isFailedCall ? Offset(Int64(from)) : nil)
                 }
             }
         }

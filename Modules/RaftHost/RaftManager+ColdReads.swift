@@ -106,6 +106,7 @@ extension RaftManager {
         case .success(let entries): replica.log.finishRead(from: read.from, entries)
         case .failure(let error):
             replica.log.finishRead(from: read.from, [])
+            replica.watchFailedRead(error, from: read.from, to: read.to, bytes: read.bytes)
             replica.readFailed(error)
             guard case .entryDamaged(let damage) = error, replica.passes(damage, at: read.from)
             else {

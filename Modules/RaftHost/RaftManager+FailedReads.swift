@@ -2,7 +2,7 @@ import Logging
 public import Model
 import NIOCore
 import Raft
-import RaftLog
+public import RaftLog
 
 /// A read that has failed, and is tried again until it succeeds.
 ///
@@ -11,6 +11,8 @@ import RaftLog
 struct FailedRead {
     enum Place {
         case entry(LogIndex)
+        /// One of these entries; the error has not said which.
+        case entries(from: LogIndex, to: LogIndex, bytes: Int)
         case batch(Offset)
     }
 
@@ -33,19 +35,36 @@ struct FailedRead {
 }
 
 extension Replica {
-    /// Whether a read has been failing for seconds, although other replicas could repair it.
+    /// Whether a read has been failing for seconds; damage of an only copy does not count.
     public var failsToRead: Bool { (failedRead?.failures ?? 0) > 0 }
 
     /// Begins to watch the place of a failed read, unless another one is being watched.
     func watchFailedRead(_ error: RaftLogError, at offset: Offset?) {
-        guard !isOnlyCopy, !isSuspect, let place = failedPlace(error, offset) else { return }
+        if let place = failedPlace(error, offset) { watch(place, after: error) }
+    }
+
+    /// Watches the entries from `from` on and below `to`, if the error of their read names none.
+    ///
+    /// - Parameter bytes: how many were to be read at most.
+    /// - Thread: the event loop.
+    public func watchFailedRead(_ error: RaftLogError, from: LogIndex, to: LogIndex, bytes: Int) {
+        guard error.isFailedCall, from <= core.commit else { return }
+        watch(.entries(from: from, to: min(to, core.commit + 1), bytes: bytes), after: error)
+    }
+
+    /// An only copy has told of its damage, and another read would not change that.
+    private func isWorthWatching(_ error: RaftLogError) -> Bool {
+        !isStopped && !isSuspect && (isOnlyCopy ? error.isFailedCall : error.isFaultOfDisk)
+    }
+
+    private func watch(_ place: FailedRead.Place, after error: RaftLogError) {
+        guard isWorthWatching(error) else { return }
         if failsToRead { failedRead?.holdsUpReaders = true }
         guard failedRead == nil else { return }
         failedRead = FailedRead(place: place, nextTry: manager.ticks + FailedRead.pauseTicks)
     }
 
     private func failedPlace(_ error: RaftLogError, _ offset: Offset?) -> FailedRead.Place? {
-        guard error.isFaultOfDisk else { return nil }
         if let offset { return .batch(offset) }
         switch error {
         // No successor could be sent an entry that is not committed: see `pauses(at:)`.
@@ -69,6 +88,10 @@ extension Replica {
             directory.readEntries(id, from: index, to: index + 1, maxBytes: 1) { result in
                 done(result.map { _ in })
             }
+        case .entries(let from, let to, let bytes):
+            directory.readEntries(id, from: from, to: to, maxBytes: bytes) { result in
+                done(result.map { _ in })
+            }
         case .batch(let offset):
             // Deleted records need not be readable.
             let from = max(offset, stateMachine.firstOffset)
@@ -79,8 +102,7 @@ extension Replica {
     }
 
     private func takeTry(_ result: Result<Void, RaftLogError>) {
-        guard case .failure(let error) = result, error.isFaultOfDisk, var read = failedRead,
-            !isStopped, !isSuspect, !isOnlyCopy
+        guard case .failure(let error) = result, isWorthWatching(error), var read = failedRead
         else {
             failedRead = nil
             return
@@ -94,6 +116,12 @@ extension Replica {
 }
 
 extension RaftLogError {
+    /// Whether a call has failed without showing any damage, as when a file cannot be opened.
+    var isFailedCall: Bool {
+        guard case .disk = self else { return false }
+        return true
+    }
+
     /// Whether a read has failed because of disk or files, and not of what was asked for.
     fileprivate var isFaultOfDisk: Bool {
         switch self {
@@ -110,6 +138,10 @@ extension RaftManager {
         guard let read = replica.failedRead else { return }
         if case .entry(let index) = read.place, index < replica.log.firstIndex {
             // The entry was left behind. It stays damaged in its file, but nobody needs it.
+            replica.failedRead = nil
+            return
+        }
+        if case .entries(let from, _, _) = read.place, from < replica.log.firstIndex {
             replica.failedRead = nil
             return
         }

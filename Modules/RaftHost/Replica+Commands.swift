@@ -180,7 +180,7 @@ extension Replica {
     /// Sends a blank state if no whole one can be had: the records are whole.
     private func firstStateFailed(_ error: RaftLogError) {
         guard !isStopped, !isSuspect else { return log.finishRead(of: nil) }
-        if error.mayBeWhole {
+        if error.mayBeWhole || error.isFailedCall {
             // Consensus asks again, and then the disk or another leader may give the real one.
             noteFirstStateDamage("\(error)")
             _ = findsWholeFirstState()

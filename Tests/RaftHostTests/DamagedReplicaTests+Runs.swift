@@ -154,6 +154,30 @@ extension DamagedReplicaTests {
         return cluster
     }
 
+    @Test func `a leader hands over if any error keeps it from filling another replica`() throws {
+        let (cluster, former) = try cluster(1)
+        let away = try #require(cluster.hosts.first { $0 !== former })
+        cluster.kill(away)
+        try produce(30, cluster, former)
+        former.files.failRead(path: ".log", times: .max, code: EBADMSG)
+        try cluster.start(away)
+        #expect(cluster.run(ticks: 300) { away.machines[1001]?.texts.count == 31 })
+        #expect(cluster.replica(former)?.failsToRead == true)
+    }
+
+    @Test func `an only copy shows that its reads fail, until they succeed`() throws {
+        let cluster = HostCluster(hosts: 1)
+        try cluster.startGroup()
+        let host = try #require(cluster.waitForLeader())
+        try produce(3, cluster, host)
+        let replica = try #require(cluster.replica(host))
+        try #require(canRead(0, cluster, host))
+        host.files.failRead(path: ".log", times: 2, code: EBADMSG)
+        replica.readFailed(.disk(DiskError(.read, "a file", EBADMSG)), at: 0)
+        #expect(cluster.run(ticks: 100) { replica.failsToRead })
+        #expect(cluster.run(ticks: 100) { !replica.failsToRead })
+    }
+
     @Test func `deleted damage does not count as a failing read`() throws {
         let cluster = try clusterWithDeletedDamage()
         for host in cluster.hosts {

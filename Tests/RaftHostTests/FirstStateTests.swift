@@ -71,6 +71,17 @@ import Testing
         #expect(cluster.replica(leader)?.isFirstStateDamaged == !isElsewhere)
     }
 
+    @Test func `a leader hands over if any error keeps it from reading its state`() throws {
+        let (cluster, leader) = try started(hosts: 3)
+        let away = try #require(cluster.hosts.first { $0 !== leader })
+        cluster.kill(away)
+        let (path, _) = try damage(leader, cluster)
+        leader.files.failRead(path: path, times: .max, code: EBADMSG)
+        try cluster.start(away)
+        #expect(cluster.run(ticks: 300) { away.machines[1001]?.texts.last == "second" })
+        #expect(!leader.log.texts.contains { $0.contains("blank state") })
+    }
+
     @Test func `an only copy saves what it knows, and is damaged until the file is back`() throws {
         let (cluster, host) = try started(hosts: 1)
         let (path, _) = try damage(host, cluster)

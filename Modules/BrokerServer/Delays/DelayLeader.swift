@@ -247,7 +247,12 @@ extension Partition {
             }
             return (found.isEmpty ? nil : make(found), unread)
         } completion: { [weak self] (made: Value?, unread: Unread) in
-            if let error = unread.first?.error { _ = self?.readFailed(error) }
+            if let (id, error) = unread.first {
+                if let index = messages.first(where: { $0.id == id })?.entry {
+                    self?.replica?.watchFailedRead(error, from: index, to: index + 1, bytes: 1)
+                }
+                _ = self?.readFailed(error)
+            }
             completion(made, unread)
         }
     }
