@@ -50,16 +50,18 @@ struct Cancel: ToolCommand {
         else { throw ToolFailure(.refused, "nothing was cancelled") }
         let (count, unread) = try await cluster.withClient("martlet-delayed") { client in
             var (count, unread) = (0, 0)
-            for name in try await client.partitions(of: topic) {
+            let names = try await client.partitions(of: topic)
+            let failure = try await client.changeEach(of: names, tool: "martlet delayed") { name in
                 if ids.isEmpty {
-                    count += try await cancelListed(name, client, unread: &unread)
+                    try await cancelListed(name, client, count: &count, unread: &unread)
                 } else {
-                    count += try await cancel(name, client)
+                    try await cancel(name, client, count: &count)
                 }
             }
+            print("cancelled \(Words.count(count, "message"))")
+            if let failure { throw failure }
             return (count, unread)
         }
-        print("cancelled \(Words.count(count, "message"))")
         guard unread == 0 else {
             throw ToolFailure(
                 .refused,
@@ -72,20 +74,25 @@ struct Cancel: ToolCommand {
         }
     }
 
-    private func cancel(_ name: PartitionName, _ client: ClusterClient) async throws -> Int {
-        var count = 0
+    private func cancel(
+        _ name: PartitionName,
+        _ client: ClusterClient,
+        count: inout Int
+    ) async throws {
         for start in stride(from: 0, to: ids.count, by: ClusterClient.delayedCountMax) {
             let some = ids[start...].prefix(ClusterClient.delayedCountMax)
             count += try await client.cancelDelayed(Array(some), in: name)
         }
-        return count
     }
 
-    /// - Parameter unread: counts the messages that stay because their keys are not known.
-    private func cancelListed(_ name: PartitionName, _ client: ClusterClient, unread: inout Int)
-        async throws -> Int
-    {
-        var (count, after) = (0, Int64(0))
+    /// Counts in `unread` the messages that stay because their keys are not known.
+    private func cancelListed(
+        _ name: PartitionName,
+        _ client: ClusterClient,
+        count: inout Int,
+        unread: inout Int
+    ) async throws {
+        var after: Int64 = 0
         while true {
             let page = try await client.delayedMessages(of: name, after: after)
             if !all { unread += page.messages.count(where: \.isUnreadable) }
@@ -93,7 +100,7 @@ struct Cancel: ToolCommand {
             if !wanted.isEmpty {
                 count += try await client.cancelDelayed(wanted.map(\.id), in: name)
             }
-            guard page.hasMore, let last = page.messages.last else { return count }
+            guard page.hasMore, let last = page.messages.last else { return }
             after = last.id
         }
     }
@@ -113,13 +120,14 @@ struct HalfOptions: ParsableArguments {
         let (topic, name) = (topic, name)
         let count = try await cluster.withClient("martlet-delayed") { client in
             var count = 0
-            for partition in try await client.partitions(of: topic) {
-                count += try await client.decideHalfMessages(
-                    [name],
-                    commits: commits,
-                    in: partition
-                )
+            let all = try await client.partitions(of: topic)
+            let failure = try await client.changeEach(of: all, tool: "martlet delayed") { place in
+                count += try await client.decideHalfMessages([name], commits: commits, in: place)
             }
+            if count > 0 {
+                print("\(commits ? "committed" : "rolled back") \(Words.count(count, "message"))")
+            }
+            if let failure { throw failure }
             return count
         }
         guard count > 0 else {
@@ -129,7 +137,6 @@ struct HalfOptions: ParsableArguments {
                 advice: "It may be decided already: martlet delayed list \(topic.topic)"
             )
         }
-        print("\(commits ? "committed" : "rolled back") \(Words.count(count, "message"))")
     }
 }
 
