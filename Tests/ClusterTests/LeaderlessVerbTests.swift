@@ -17,6 +17,7 @@ extension ClusterTests {
                         .errors.contains("no leader")
                 }
                 try await decide(cluster)
+                try await trim(cluster)
                 try cluster.broker(lost).start()
                 try await cluster.broker(lost).waitUntilReady()
                 #expect(try await cluster.succeed("delayed", "commit a x").contains(" 1 message"))
@@ -46,6 +47,13 @@ extension ClusterTests {
                 #expect(!run.isSuccess && run.output.contains(" 2 messages"), "\(run.report)")
                 #expect(run.errors.contains("not finished: a-1\n"), "\(run.report)")
             }
+        }
+
+        /// The last partition is trimmed, too.
+        private func trim(_ cluster: TestCluster) async throws {
+            let run = try await cluster.attempt("topic", "trim a --before end --yes --timeout 3")
+            #expect(!run.isSuccess && run.output.contains("partition 2 of"), "\(run.report)")
+            #expect(run.errors.contains("not finished: a-1\n"), "\(run.report)")
         }
     }
 }

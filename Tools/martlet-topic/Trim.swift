@@ -69,19 +69,20 @@ struct Trim: ToolCommand {
             try await refuseOffsetBehindEnd(of: places, client)
             // What is written while the question waits was not shown, and stays.
             let shown = yes ? [:] : try await ask(places, client)
-            for id in partitions {
-                let place = PartitionName(name, id)
-                do throws(KafkaClientError) {
+            let failure = try await client.changeEach(of: places, tool: "martlet topic") { place in
+                let id = place.partition
+                do {
                     var first = shown[place] ?? offset ?? -1
                     if shown[place] == nil, offset == nil, let time {
                         first = try await client.offset(of: place, at: .timestamp(time))
                     }
                     let start = try await client.deleteRecords(of: place, before: first)
                     print("partition \(id) of topic '\(name)' begins at offset \(start)")
-                } catch {
+                } catch let error as KafkaClientError {
                     throw explained(error, partition: id)
                 }
             }
+            if let failure { throw failure }
         }
     }
 
