@@ -18,6 +18,7 @@ extension ClusterTests {
                 }
                 try await decide(cluster)
                 try await trim(cluster)
+                try await consume(cluster)
                 try cluster.broker(lost).start()
                 try await cluster.broker(lost).waitUntilReady()
                 #expect(try await cluster.succeed("delayed", "commit a x").contains(" 1 message"))
@@ -54,6 +55,22 @@ extension ClusterTests {
             let run = try await cluster.attempt("topic", "trim a --before end --yes --timeout 3")
             #expect(!run.isSuccess && run.output.contains("partition 2 of"), "\(run.report)")
             #expect(run.errors.contains("not finished: a-1\n"), "\(run.report)")
+        }
+
+        /// A reader says what it waits for.
+        private func consume(_ cluster: TestCluster) async throws {
+            let log = "\(cluster.directory)/said"
+            let reader = try ChildProcess(
+                Places.product("martlet-consume"),
+                ["a", "-p", "1", "--from", "0", "--bootstrap", cluster.bootstrap],
+                environment: commandEnvironment(),
+                output: log,
+                errors: log
+            )
+            defer { reader.end() }
+            try await eventually("it names the partition", within: .seconds(60)) {
+                readFile(log).contains("a-1 has no leader")
+            }
         }
     }
 }

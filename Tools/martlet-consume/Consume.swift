@@ -118,6 +118,13 @@ struct Consume: ToolCommand {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: wanted)
             }
             let names = (partition.isEmpty ? known : partition).map { PartitionName(topic, $0) }
+            if !exit, from?.isOffset == true {
+                for one in described.partitions where one.leader < 0 {
+                    let name = PartitionName(topic, one.id)
+                    guard names.contains(name) else { continue }
+                    Terminal.say("martlet consume: \(name) has no leader; waiting for one")
+                }
+            }
             let firsts = try await (from ?? .earliest).offsets(of: names, client)
             var starts = names.map { ($0, firsts[$0] ?? 0) }
             var ends: [PartitionName: Int64] = [:]
@@ -186,6 +193,12 @@ struct StartArgument: ExpressibleByArgument, CustomStringConvertible {
                 return nil
             }
         }
+    }
+
+    /// Whether the place is known without asking a leader.
+    var isOffset: Bool {
+        guard case .position(.offset) = place else { return false }
+        return true
     }
 
     func offsets(
