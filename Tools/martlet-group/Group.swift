@@ -78,6 +78,9 @@ struct Delete: ToolCommand {
         discussion: """
             Consumers that come back as such a group begin where `auto.offset.reset` says. Groups \
             that nobody uses go by themselves after offsets_retention_minutes; share groups stay.
+
+            A share group is deleted in each partition by itself. If one has no leader, the \
+            command fails, but the others have forgotten the group: run it again later.
             """
     )
 
