@@ -59,7 +59,8 @@ extension ClusterTests {
                 #expect(half.errors.contains("still works with SCRAM-SHA-256"), "\(half.report)")
                 let list = try await Self.run(cluster, "user", "list", "--long")
                 #expect(list.output.contains("SCRAM-SHA-256, SCRAM-SHA-512"), "\(list.report)")
-                let absent = try await Self.run(cluster, "user", "delete", "nobody")
+                let absent = try await Self.run(cluster, "user", "delete", "app", "nobody")
+                #expect(absent.errors.contains("nothing was changed"), "\(absent.report)")
                 #expect(absent.errors.contains("no user 'nobody'"), "\(absent.report)")
                 let id = try await Self.run(
                     cluster,

@@ -294,7 +294,7 @@ private func known(_ names: [String], _ client: ClusterClient) async throws -> [
         if let user = users.first(where: { $0.name == name }) { return user }
         throw ToolFailure(
             .refused,
-            "there is no user '\(name)'",
+            "there is no user '\(name)'; nothing was changed",
             advice: "`martlet user list` shows who there is."
         )
     }
