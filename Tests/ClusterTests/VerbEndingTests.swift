@@ -89,6 +89,15 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a bench whose records fail prints its report and ends with 1`() async throws {
+            try await run("bench-failed") { cluster in
+                try await cluster.succeed("topic", "create b --config max.message.bytes=20000")
+                // The full batch is too large, and the rest is not.
+                let load = try await cluster.attempt("bench", "--topic b --records 70")
+                #expect(load.exit == .status(1) && load.output.contains("FAILED"), "\(load.report)")
+            }
+        }
+
         @Test func `a bench that is killed leaves no file`() async throws {
             let folder = try Places.makeDirectory("bench-disk")
             defer { Places.remove(folder) }

@@ -303,9 +303,9 @@ class Cluster:
 
 
 def figures(bench):
-    """Waits for a load's end and returns its figures."""
+    """Waits for a load's end and returns its figures; the caller judges records that failed."""
     output, errors = bench.communicate()
-    if bench.returncode:
+    if bench.returncode and "not all records were written" not in errors:
         raise Failure(f"martlet bench: {errors or output}")
     return json.loads(output)["results"][0]
 

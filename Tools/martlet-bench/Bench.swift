@@ -16,7 +16,7 @@ struct Bench: ToolCommand {
             Sends records for --duration seconds, keeping --in-flight batches unanswered, and then \
             reads them back. A batch size of 1 sends every record alone. --suite runs three \
             loads, which can be compared between releases: single records, full batches, and one \
-            record at a time.
+            record at a time. If records fail, it prints what it has measured and ends with 1.
             """
     )
 
@@ -74,12 +74,21 @@ struct Bench: ToolCommand {
     func perform() async throws {
         var results: [BenchResult] = []
         if let disk { results.append(.disk(try DiskFloor.measure(folder: disk))) }
+        // What was measured is printed also if a later load fails.
+        defer {
+            if !results.isEmpty {
+                print(json ? Report.json(results) : Report.text(results), terminator: "")
+            }
+        }
         try await cluster.withClient("martlet-bench") { client in
             for (title, options) in suite ? load.suite : [("load", load)] {
                 results += try await measure(title, options, client)
             }
         }
-        print(json ? Report.json(results) : Report.text(results), terminator: "")
+        for case .produce(_, _, let figures) in results {
+            guard let error = figures.firstError else { continue }
+            throw ToolFailure(.refused, "not all records were written: \(error)")
+        }
     }
 
     /// One load, in both directions if both are wanted.
