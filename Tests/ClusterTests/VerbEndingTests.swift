@@ -98,6 +98,17 @@ extension ClusterTests {
             }
         }
 
+        @Test func `bench --clean deletes its topic after a failure, too`() async throws {
+            try await run("bench-clean") { cluster in
+                let large = "--record-size 10000 --records 200 --batch-size 2000000"
+                let load = try await cluster.attempt("bench", "\(large) --clean")
+                #expect(load.errors.contains("messageTooLarge"), "\(load.report)")
+                try await eventually("the topic is gone") {
+                    try await cluster.succeed("topic", "list") == "a\n"
+                }
+            }
+        }
+
         @Test func `a bench that is killed leaves no file`() async throws {
             let folder = try Places.makeDirectory("bench-disk")
             defer { Places.remove(folder) }

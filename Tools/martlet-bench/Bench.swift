@@ -99,8 +99,27 @@ struct Bench: ToolCommand {
         _ options: LoadOptions,
         _ client: ClusterClient
     ) async throws -> [BenchResult] {
-        var results: [BenchResult] = []
         let (names, isNew) = try await findTopic(client)
+        let results: [BenchResult]
+        do {
+            results = try await measure(title, options, in: names, client)
+        } catch {
+            if clean, isNew { _ = try? await client.delete(topics: [topic]) }
+            throw error
+        }
+        if clean, isNew, let error = try await client.delete(topics: [topic]).first?.error {
+            Terminal.say("martlet bench: cannot delete '\(topic)': \(error)")
+        }
+        return results
+    }
+
+    private func measure(
+        _ title: String,
+        _ options: LoadOptions,
+        in names: [PartitionName],
+        _ client: ClusterClient
+    ) async throws -> [BenchResult] {
+        var results: [BenchResult] = []
         let starts = mode == .consume ? nil : try await ends(names, client)
         if mode != .consume {
             let run = ProduceLoad(title: title, options: options, partitions: names)
@@ -113,7 +132,6 @@ struct Bench: ToolCommand {
             let run = ConsumeLoad(title: title, seconds: options.duration)
             results.append(.consume(title, try await run.run(client, names, from: starts)))
         }
-        if clean, isNew { _ = try await client.delete(topics: [topic]) }
         return results
     }
 
