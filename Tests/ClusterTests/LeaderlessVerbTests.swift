@@ -19,6 +19,7 @@ extension ClusterTests {
                 try await decide(cluster)
                 try await trim(cluster)
                 try await consume(cluster)
+                try await bench(cluster)
                 try cluster.broker(lost).start()
                 try await cluster.broker(lost).waitUntilReady()
                 #expect(try await cluster.succeed("delayed", "commit a x").contains(" 1 message"))
@@ -71,6 +72,12 @@ extension ClusterTests {
             try await eventually("it names the partition", within: .seconds(60)) {
                 readFile(log).contains("a-1 has no leader")
             }
+        }
+
+        /// The wait for leaders ends after --timeout.
+        private func bench(_ cluster: TestCluster) async throws {
+            let run = try await cluster.attempt("bench", "--topic a --timeout 3")
+            #expect(run.exit == .status(69) && run.errors.contains("after 3 s"), "\(run.report)")
         }
     }
 }

@@ -151,7 +151,8 @@ struct Bench: ToolCommand {
             case let error?: throw error
             }
         }
-        for _ in 0..<200 {
+        let deadline = ContinuousClock.now + .seconds(cluster.timeout)
+        while ContinuousClock.now < deadline {
             let topic = try await client.describe(topics: [topic]).topics.first
             if let topic, topic.error == nil, !topic.partitions.isEmpty,
                 topic.partitions.allSatisfy({ $0.leader >= 0 })
@@ -165,7 +166,8 @@ struct Bench: ToolCommand {
         }
         throw ToolFailure(
             .unreachable,
-            "topic '\(topic)' has partitions without a leader",
+            "topic '\(topic)' has partitions without a leader "
+                + "after \(Words.seconds(cluster.timeout))",
             advice: "`martlet cluster status` shows which."
         )
     }
