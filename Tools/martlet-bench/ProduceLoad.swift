@@ -89,6 +89,16 @@ final class ProduceLoad: Sendable {
     }
 }
 
+/// Makes letters with Knuth's generator: the system's would call the kernel for each of them.
+private func randomLetters(count: Int) -> [UInt8] {
+    var state = UInt64.random(in: 0...UInt64.max)
+    return (0..<count).map { _ -> UInt8 in
+        state = state &* 6_364_136_223_846_793_005 &+ 1
+        let letter: UInt64 = (state >> 33) % 26
+        return 97 + UInt8(letter)
+    }
+}
+
 /// Makes the records; the tag of each is the time at which it was made.
 ///
 /// - Thread: `fill`, `start` and `resume` on the client's event loop; the rest anywhere.
@@ -112,11 +122,8 @@ private final class NIOLoopBoundSource: Sendable {
     init(options: LoadOptions, partitions: [PartitionName]) {
         self.options = options
         self.partitions = partitions
-        var generator = SystemRandomNumberGenerator()
         // Letters, a few different texts: compressible, but not to nothing.
-        self.values = (0..<16).map { _ in
-            (0..<options.recordSize).map { _ in UInt8(97 + generator.next() % 26) }
-        }
+        self.values = (0..<16).map { _ in randomLetters(count: options.recordSize) }
     }
 
     var isRunning: Bool { running.load(ordering: .relaxed) }
