@@ -42,6 +42,12 @@ extension ClusterController {
         if let refusal = BrokerConfig.refusal(of: configs) {
             throw RequestFailure(.invalidConfig, refusal)
         }
+        let defaults = BrokerConfig.topicDefaults(in: configs)
+        if TopicValidation.changesLags(from: metadata.topicDefaults, to: defaults) {
+            for topic in metadata.topics {
+                try TopicValidation.validateLags(of: topic.name, topic.configs, defaults: defaults)
+            }
+        }
         guard !validateOnly, configs != metadata.brokerConfigs else { return }
         try await commitForTopic(.changeBrokerConfigs(delta))
     }

@@ -461,6 +461,10 @@ extension ClusterController {
     ) async throws(RequestFailure) {
         var configs = topic.configs
         change(&configs)
+        if TopicValidation.changesLags(from: topic.configs, to: configs) {
+            let defaults = store.metadata.topicDefaults
+            try TopicValidation.validateLags(of: topic.name, configs, defaults: defaults)
+        }
         guard !validateOnly, configs != topic.configs else { return }
         try await commitForTopic(
             .setTopicConfigs(TopicConfigChange(topicID: topic.topicID, configs: configs))

@@ -39,6 +39,7 @@ enum TopicValidation {
         ) {
             throw RequestFailure(.invalidConfig, refusal)
         }
+        try validateLags(of: name, configs, defaults: metadata.topicDefaults)
         if let assignments = topic.assignments, !assignments.isEmpty {
             let lists = try validate(assignments, from: 0, in: metadata)
             return ValidTopic(name: name, configs: configs, assignments: lists)
@@ -55,6 +56,33 @@ enum TopicValidation {
                 "The value of \(entry.key) has more than \(valueBytesMax) bytes."
             )
         }
+    }
+
+    /// Whether one of the two compaction lags is set, changed or removed.
+    static func changesLags(from old: TopicConfigs, to new: TopicConfigs) -> Bool {
+        let keys = [TopicConfig.minCompactionLagMs.name, TopicConfig.maxCompactionLagMs.name]
+        return keys.contains { old[$0] != new[$0] }
+    }
+
+    /// Refuses a compaction lag of a topic that does not fit the other one among the defaults.
+    static func validateLags(
+        of name: TopicName,
+        _ own: TopicConfigs,
+        defaults: TopicConfigs
+    ) throws(RequestFailure) {
+        let hasLeast = own[TopicConfig.minCompactionLagMs.name] != nil
+        let hasMost = own[TopicConfig.maxCompactionLagMs.name] != nil
+        guard hasLeast != hasMost, !name.isInternal else { return }
+        let least = (hasLeast ? own : defaults).minCompactionLagMs
+        let most = (hasMost ? own : defaults).maxCompactionLagMs
+        guard least > most else { return }
+        throw RequestFailure(
+            .invalidConfig,
+            """
+            With the cluster's defaults, topic '\(name)' would have min.compaction.lag.ms \
+            (\(least)) above max.compaction.lag.ms (\(most)): set both for the topic.
+            """
+        )
     }
 
     private static func validate(partitions: Int, replicas: Int) throws(RequestFailure) {

@@ -114,7 +114,7 @@ public struct BrokerConfig: Equatable, Sendable {
     }
 
     /// The topics' settings that follow from settings of the brokers.
-    static func topicDefaults(in configs: TopicConfigs) -> TopicConfigs {
+    public static func topicDefaults(in configs: TopicConfigs) -> TopicConfigs {
         TopicConfigs(
             configs.entries.compactMap { entry in
                 guard let config = named(entry.key), config.isTopicDefault else { return nil }

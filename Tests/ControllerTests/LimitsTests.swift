@@ -57,6 +57,27 @@ import Testing
         #expect(world.log.store.metadata.brokerConfigs["log.retention.ms"] == "60000")
     }
 
+    @Test func `the compaction lags of a topic and of the cluster must fit`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1)
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        let (least, most) = ("min.compaction.lag.ms", "max.compaction.lag.ms")
+        let results = try await alter(
+            world,
+            ConfigChange(resourceType: 4, name: "", set: ["log.cleaner.\(least)": "100"]),
+            ConfigChange(resourceType: 2, name: "orders", set: [most: "99"]),
+            ConfigChange(resourceType: 2, name: "orders", set: [most: "100"]),
+            ConfigChange(resourceType: 4, name: "", set: ["log.cleaner.\(least)": "101"]),
+            ConfigChange(resourceType: 2, name: "orders", set: [least: "0", most: "99"]),
+            ConfigChange(resourceType: 2, name: "orders", removed: [least])
+        )
+        #expect(results.map(\.errorCode) == [0, 40, 0, 40, 0, 40])
+        let topic = NewTopic(name: "b", partitions: 1, replicationFactor: 1, configs: [most: "99"])
+        let metadata = world.log.store.metadata
+        #expect(throws: RequestFailure.self) { try TopicValidation.validate(topic, in: metadata) }
+    }
+
     @Test func `the throttles of a broker can be deleted, but not set`() async throws {
         let world = await World()
         try await world.registerAll()
