@@ -222,7 +222,7 @@ extension SettingsReader {
                     + "set advertised.\(key)"
             )
         }
-        if let advertised, advertised.isWildcard {
+        if let advertised, advertised.isWildcard || advertised.port == 0 {
             problems.add(
                 line("advertised"),
                 "advertised.\(key) is \(advertised), which nobody can connect to"

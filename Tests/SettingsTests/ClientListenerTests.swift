@@ -16,6 +16,12 @@ import Testing
         }
     }
 
+    @Test(arguments: ["client", "peer"])
+    func `port 0 cannot be advertised`(key: String) {
+        let found = problems("advertised: {\(key): \"127.0.0.1:0\"}\n")
+        #expect(found == ["advertised.\(key) is 127.0.0.1:0, which nobody can connect to"])
+    }
+
     @Test func `listeners have names, and the usual one comes first`() throws {
         let settings = try BrokerSettings.parse(
             least + """
