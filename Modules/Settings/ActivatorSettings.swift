@@ -72,8 +72,9 @@ public struct ActivatorSettings: Equatable, Sendable {
                 "topic must have 1 to \(Self.topicBytesMax) letters, digits, '.', '_' or '-'"
             )
         }
-        if let line = reader.line("group"), !(1...255).contains(group.utf8.count) {
-            reader.problems.add(line, "group must have 1 to 255 bytes")
+        let isGroup = (1...255).contains(group.utf8.count) && group.utf8.allSatisfy { $0 < 0x80 }
+        if let line = reader.line("group"), !isGroup {
+            reader.problems.add(line, "group must have 1 to 255 ASCII characters")
         }
         switch login?.secret {
         case .password:

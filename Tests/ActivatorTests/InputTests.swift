@@ -58,6 +58,7 @@ import Testing
         ("topic: t\nuser: u", "a.yaml", "password_file"),
         ("topic: t\nuser: u\npassword: p", "a.yaml", "everybody can read"),
         ("topic: t\nmax_concurrent: 0", "a.yaml", "from 1 to 1000"),
+        ("topic: t\ngroup: aufträge", "a.yaml", "ASCII characters"),
     ])
     func `wrong settings are refused`(text: String, file: String, reason: String) {
         let error = #expect(throws: SettingsError.self) {
