@@ -117,7 +117,7 @@ extension ClusterTests {
                 mkdir disk; '\(tool)' --disk disk --bootstrap 127.0.0.1:1 &
                 writes() { find -L /proc/$!/fd -maxdepth 1 -size +1M | grep -q .; }
                 while [ -e /proc/$!/exe ] && ! writes; do :; done
-                kill -9 $!; wait; rmdir disk
+                kill -9 $!; wait $!; [ $? = 137 ] && rmdir disk
                 """
             let ended = try await runCommand("sh", ["-c", line], in: folder)
             #expect(access("\(folder)/disk", F_OK) != 0, "\(ended.report)")
