@@ -364,8 +364,8 @@ extension MetricName {
         1 while a broker needs attention, by kind: groups, transactional_ids, share_groups, \
         delayed_messages and connections lack room; compaction fails; damaged_data; \
         missing_directory; older_controllers; hanging_reads; hanging_writes; lost_state; \
-        lost_records; stalled_copy; other_members; a certificate has expired. Controllers have \
-        only hanging_writes.
+        lost_records; stalled_copy; other_members; internal_topic; a certificate has expired. \
+        Controllers have only hanging_writes.
         """
     )
     /// Consumer groups coordinated here.

@@ -400,6 +400,22 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a topic for groups that is refused is a trouble until it exists`() async throws {
+        let broker = try await TestBroker.start()
+        func troubles(after error: KafkaError?) async throws -> [Trouble] {
+            try await broker.reference.run { broker -> [Trouble] in
+                broker.played.creationError = error?.rawValue
+                broker.topicCreator.createOffsetsTopic()
+                return broker.shard.shared.limits.troubles.current()
+            }
+        }
+        #expect(try await troubles(after: .requestTimedOut).isEmpty)
+        let refused = try await troubles(after: .invalidReplicationFactor)
+        #expect(refused == [.internalTopic("__consumer_offsets")])
+        #expect(try await troubles(after: nil).isEmpty)
+        try await broker.stop()
+    }
+
     @Test func `a trouble counts for a minute after it was last seen`() {
         let (troubles, start) = (Troubles(), NIODeadline.uptimeNanoseconds(1))
         troubles.note(.delayedMessages, at: start)

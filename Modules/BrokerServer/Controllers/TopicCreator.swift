@@ -152,26 +152,31 @@ final class TopicCreator {
 
     /// Creates `__consumer_offsets` on its first use.
     func createOffsetsTopic() {
-        create(
-            describe(
-                TopicName.consumerOffsets.text,
-                options.offsetsTopicPartitions,
-                replicas: options.offsetsTopicReplicationFactor,
-                configs: ["cleanup.policy": "compact"]
-            )
+        createInternal(
+            .consumerOffsets,
+            options.offsetsTopicPartitions,
+            replicas: options.offsetsTopicReplicationFactor
         )
     }
 
     /// Creates `__transaction_state` on its first use.
     func createTransactionTopic() {
-        create(
-            describe(
-                TopicName.transactionState.text,
-                options.transactionTopicPartitions,
-                replicas: options.transactionTopicReplicationFactor,
-                configs: ["cleanup.policy": "compact"]
-            )
+        createInternal(
+            .transactionState,
+            options.transactionTopicPartitions,
+            replicas: options.transactionTopicReplicationFactor
         )
+    }
+
+    private func createInternal(_ name: TopicName, _ partitions: Int32, replicas: Int16?) {
+        let configs = ["cleanup.policy": "compact"]
+        create(describe(name.text, partitions, replicas: replicas, configs: configs)) { code in
+            // Other refusals pass by themselves.
+            let lasting: [KafkaError] = [.invalidReplicationFactor, .policyViolation]
+            if lasting.map(\.rawValue).contains(code), self.metadata.cluster.topic(name) == nil {
+                self.limits.troubles.note(.internalTopic(name.text))
+            }
+        }
     }
 
     /// Says in the log that clients name more new topics than may be created.

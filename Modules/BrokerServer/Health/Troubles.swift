@@ -39,6 +39,8 @@ enum Trouble: Equatable, Sendable {
     case stalledCopy(topic: String, partition: Int32)
     /// A copy has had other members than the metadata for a minute, while no replicas move.
     case otherMembers(topic: String, partition: Int32)
+    /// Groups or transactions need this topic, and the brokers cannot hold its copies.
+    case internalTopic(String)
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -56,6 +58,7 @@ enum Trouble: Equatable, Sendable {
         case lostRecords = "lost_records"
         case stalledCopy = "stalled_copy"
         case otherMembers = "other_members"
+        case internalTopic = "internal_topic"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -77,6 +80,7 @@ enum Trouble: Equatable, Sendable {
         case .lostRecords: .lostRecords
         case .stalledCopy: .stalledCopy
         case .otherMembers: .otherMembers
+        case .internalTopic: .internalTopic
         }
     }
 
@@ -115,6 +119,7 @@ enum Trouble: Equatable, Sendable {
             "its copy of \(topic)-\(number) has stopped applying committed records"
         case .otherMembers(let topic, let number):
             "its copy of \(topic)-\(number) knows other members than the controllers"
+        case .internalTopic(let name): "clients wait for \(name), which cannot be created"
         }
     }
 
@@ -170,6 +175,10 @@ enum Trouble: Equatable, Sendable {
             "If the copy is still catching up, wait. Otherwise it counts wrong majorities, and "
                 + "acknowledged records can be lost. Do not reassign the partition, but replace "
                 + "this copy: see other_members in martlet-operations(7)."
+        case .internalTopic:
+            "The broker's journal says why. Start more brokers, or look at the settings "
+                + "offsets_topic_replication_factor, transaction_topic_replication_factor and "
+                + "partitions_per_broker_max."
         }
     }
 }
@@ -260,6 +269,15 @@ extension Shard {
             guard partition.looksWithOtherMembers >= 7 else { continue }
             let trouble = Trouble.otherMembers(topic: partition.topic, partition: partition.id)
             shared.limits.troubles.note(trouble)
+        }
+    }
+
+    /// Ends the trouble of an internal topic once it exists: any broker may have created it.
+    func lookAtInternalTopics() {
+        let troubles = shared.limits.troubles
+        for case .internalTopic(let name) in troubles.current()
+        where shared.metadata.topic(named: name) != nil {
+            troubles.end(.internalTopic)
         }
     }
 

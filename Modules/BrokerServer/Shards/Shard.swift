@@ -206,6 +206,7 @@ extension Shard {
         stopGivenUpReplicas()
         for partition in table.all { configure(partition) }
         reassigner.lookAtAll()
+        lookAtInternalTopics()
     }
 
     /// Looks up which replicas the metadata want for each partition, if anything has changed.

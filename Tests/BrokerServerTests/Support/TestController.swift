@@ -44,6 +44,8 @@ final class TestController: ControllerAccess {
     private(set) var askers: [Requester?] = []
     /// Answers what is asked about the controllers themselves.
     var quorum: ((Any) -> Any?)?
+    /// The error code with which all new topics are refused; nil if they are created.
+    var creationError: Int16?
 
     /// Begins with what controllers knew before; nil for a new cluster.
     init(_ known: ClusterMetadata?) { cluster = known ?? ClusterMetadata() }
@@ -142,6 +144,9 @@ final class TestController: ControllerAccess {
                 let id = TopicID(using: &random)
                 guard let name = TopicName(topic.name), cluster.topic(name) == nil else {
                     return CreatedTopic(name: topic.name, topicID: id, errorCode: 36)
+                }
+                if let code = creationError {
+                    return CreatedTopic(name: topic.name, topicID: id, errorCode: code)
                 }
                 let configs = TopicConfigs(topic.configs.map { ConfigEntry($0.key, $0.value) })
                 commit(
