@@ -29,7 +29,7 @@ public enum QuotaKind: String, CaseIterable, Sendable {
     /// Why a limit cannot be set to a value; nil if it can.
     public func refusal(of value: Double) -> String? {
         guard value > 0, value.isFinite, value < 1e15 else {
-            return "\(rawValue) must be a number above 0"
+            return "\(rawValue) must be a number above 0 and below 1e15"
         }
         guard mayBeFraction || value == value.rounded() else {
             return "\(rawValue) must be a whole number"

@@ -92,9 +92,9 @@ public enum FeatureLevel {
         releases.indices.contains(level - 1) ? releases[level - 1] : nil
     }
 
-    /// What a level takes, as the end of a sentence: `Martlet 0.8.0 or later on every daemon of the
-    /// cluster`.
+    /// What a level takes, as the end of a sentence: `Martlet 0.8.0 or later on every daemon …`.
     public static func requirement(of level: Int) -> String {
-        "Martlet \(release(of: level) ?? "\(level)") or later on every daemon of the cluster"
+        "Martlet \(release(of: level) ?? "\(level)") or later on every daemon of the cluster "
+            + "(and `martlet cluster upgrade`, if auto_upgrade_features is false)"
     }
 }
