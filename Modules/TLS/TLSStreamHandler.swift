@@ -135,6 +135,7 @@ final class TLSStreamHandler: ChannelDuplexHandler {
         stream.host = host
         stream.turn = turn
         do {
+            try pipeline.addHandler(ShortRecordCopier())
             if let turn { try pipeline.addHandler(turn) }
             try pipeline.addHandler(tls)
             try pipeline.addHandler(stream)

@@ -211,6 +211,7 @@ func settle(_ client: Side, _ server: Side) throws {
         let length = try #require(sent.getInteger(at: sent.readerIndex + 3, as: UInt16.self))
         #expect(sent.getInteger(at: sent.readerIndex, as: UInt8.self) == 23)
         #expect(sent.readableBytes == Int(length) + 5, "one record")
+        #expect(sent.storageCapacity < 1024, "a socket may hold it for long")
         try server.channel.writeInbound(sent)
         #expect(server.recorder.text == "one two three")
         #expect(server.recorder.buffers.allSatisfy { $0.capacity < 1_000 })
