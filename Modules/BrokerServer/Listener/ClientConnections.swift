@@ -90,6 +90,7 @@ final class ClientConnections {
     /// Forgets a connection that is closed.
     func closed(_ connection: KafkaConnection) {
         guard connections.removeValue(forKey: ObjectIdentifier(connection)) != nil else { return }
+        memory.forget(connection)
         connection.broker.shard.shares.sessions[ObjectIdentifier(connection)] = nil
         limits.connections.withLock { $0.leave(connection.peer) }
         // The client has heard that its token is refused, and has left without taking note.

@@ -45,6 +45,8 @@ final class ClientMemory {
     /// each other.
     static let untoldMax = 64 << 10
     private var crowding: CrowdingAddress
+    /// What the requests of closed connections still hold, by address; a join can wait for long.
+    private var leftBehind: [String: Int] = [:]
     private var waiting: Deque<KafkaConnection> = []
     /// How long the favored connection may be silent.
     private let silenceMax: TimeAmount
@@ -128,13 +130,26 @@ final class ClientMemory {
     /// Counts what a connection has taken or given back.
     func change(by bytes: Int, of connection: KafkaConnection) {
         if let address = crowding.address, address == connection.peer { crowding.change(by: bytes) }
+        if connection.isForgotten { changeLeftBehind(by: bytes, of: connection.peer) }
         change(by: bytes)
+    }
+
+    /// Lets what a closed connection still holds count for its address; called once for each.
+    func forget(_ connection: KafkaConnection) {
+        connection.isForgotten = true
+        changeLeftBehind(by: connection.heldBytes, of: connection.peer)
+    }
+
+    private func changeLeftBehind(by bytes: Int, of address: String) {
+        let left = leftBehind[address, default: 0] + bytes
+        leftBehind[address] = left == 0 ? nil : left
     }
 
     /// Looks whether one address holds more than half; called at every tick.
     func findCrowdingAddress(among connections: some Sequence<KafkaConnection>) {
         var holdings: [String: Int] = [:]
         if isShort {
+            holdings = leftBehind
             for connection in connections where connection.heldBytes > 0 {
                 holdings[connection.peer, default: 0] += connection.heldBytes
             }

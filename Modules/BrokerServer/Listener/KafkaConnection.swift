@@ -88,6 +88,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     private(set) var heldBytes = 0
     /// Whether it stands in the queue of `ClientMemory`.
     var waitsForMemory = false
+    /// Whether it is closed and out of the list of connections; its requests may still wait.
+    var isForgotten = false
 
     // MARK: Slow clients
 

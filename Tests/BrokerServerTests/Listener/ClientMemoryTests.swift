@@ -172,6 +172,25 @@ import Testing
         #expect(try !isServed("10.0.0.2"))
     }
 
+    @Test func `what a closed connection still holds counts for its address`() throws {
+        let manual = try ManualBroker()
+        let memory = manual.broker.memory
+        let channel = try manual.connect(from: "10.0.0.1")
+        let gone = try channel.pipeline.syncOperations.handler(type: KafkaConnection.self)
+        let second = try manual.connect(from: "10.0.0.2")
+        let other = try second.pipeline.syncOperations.handler(type: KafkaConnection.self)
+        gone.reserve(1 << 30)
+        channel.pipeline.syncOperations.fireChannelInactive()
+        manual.broker.clients.tick(1, at: .now())
+        #expect(memory.mayAnswer(other))
+
+        // What it gives back no longer counts for its address.
+        gone.reserve(-(1 << 30))
+        memory.change(by: 1 << 30)
+        manual.broker.clients.tick(2, at: .now())
+        #expect(!memory.mayAnswer(other))
+    }
+
     @Test func `the event loops find the crowding address together, and forget it`() {
         let counts = SharedLimits(TestBroker.brokerOptions { _ in })
         var (first, second) = (CrowdingAddress(counts), CrowdingAddress(counts))
