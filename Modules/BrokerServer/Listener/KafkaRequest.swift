@@ -65,10 +65,10 @@ struct KafkaRequest {
     }
 
     private func finish(_ response: KafkaResponse?) {
-        if let part {
-            part.whole.answered(part.place, response)
-        } else if let response, lacksMemory(for: response) {
+        if let response, lacksMemory(for: response) {
             close(.noMemory(api))
+        } else if let part {
+            part.whole.answered(part.place, response)
         } else {
             connection.complete(
                 self,
@@ -83,7 +83,7 @@ struct KafkaRequest {
     /// Many requests can begin before the first of their answers is counted, for instance while
     /// another shard is asked. Fetches have limits of their own for that.
     private func lacksMemory(for response: KafkaResponse) -> Bool {
-        !KafkaRequests.fetchesRecords(api.rawValue) && !connection.isClosed
+        !KafkaRequests.fetchesRecords(api.rawValue) && (part != nil || !connection.isClosed)
             && response.count > max(memory, ClientMemory.smallMax)
             && connection.broker.memory.isFarOverBudget
     }

@@ -151,6 +151,26 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `far over the budget the long answer to a part is not kept`() async throws {
+        // A part that is kept closes the connection for another reason.
+        let broker = try await TestBroker.start { $0.limits.joinedAnswerBytesMax = 10_000 }
+        let client = try await broker.client()
+        try await Self.makeCoordinator(broker, client)
+        try await Self.makeGroup("g0", bytes: 50_000, client)
+        let names = (0..<30).map { "g\($0)" }
+        var frame = TestClient.frame(.describeGroups, 5, Self.describeGroups(names))
+        frame.moveReaderIndex(forwardBy: 4)
+        try await broker.reference.run { [frame] broker in
+            for connection in broker.clients.connections.values { connection.dispatch(frame) }
+            broker.memory.change(by: 1 << 30)
+        }
+        try await client.waitForClose()
+        #expect(broker.log.texts.contains { $0.contains("no room for a long answer") })
+        try await broker.reference.run { $0.memory.change(by: -(1 << 30)) }
+        try await Self.waitUntilNothingIsHeld(broker)
+        try await broker.stop()
+    }
+
     /// All answers together are many times the budget.
     @Test func `long answers wait for memory, and all of them come`() async throws {
         let broker = try await TestBroker.start {
