@@ -116,6 +116,17 @@ final class ClientMemory {
         rest(for: connection) >= answerMin || connection === favored
     }
 
+    /// Whether another address holds most of the memory, and has left room for this connection.
+    func isSpared(_ connection: KafkaConnection) -> Bool {
+        guard let address = crowding.address else { return false }
+        return address != connection.peer && mayAnswer(connection)
+    }
+
+    /// Whether so much is held that even a request that has begun gets no long answer.
+    func refusesLongAnswer(to connection: KafkaConnection) -> Bool {
+        isFarOverBudget && !isSpared(connection)
+    }
+
     /// What all clients may hold when an answer to a connection begins on another event loop, where
     /// others may have begun meanwhile.
     ///

@@ -85,7 +85,7 @@ struct KafkaRequest {
     private func lacksMemory(for response: KafkaResponse) -> Bool {
         !KafkaRequests.fetchesRecords(api.rawValue) && (part != nil || !connection.isClosed)
             && response.count > max(memory, ClientMemory.smallMax)
-            && connection.broker.memory.isFarOverBudget
+            && connection.broker.memory.refusesLongAnswer(to: connection)
     }
 
     /// A writer that already holds room for the size and the response header.

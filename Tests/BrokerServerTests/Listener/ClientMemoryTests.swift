@@ -183,6 +183,8 @@ import Testing
         channel.pipeline.syncOperations.fireChannelInactive()
         manual.broker.clients.tick(1, at: .now())
         #expect(memory.mayAnswer(other))
+        #expect(!memory.refusesLongAnswer(to: other))
+        #expect(memory.refusesLongAnswer(to: gone))
 
         // What it gives back no longer counts for its address.
         gone.reserve(-(1 << 30))
