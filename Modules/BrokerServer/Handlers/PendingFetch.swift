@@ -65,6 +65,8 @@ final class PendingFetch: WaitingFetch {
     func look(mayPark: Bool) {
         bytes = 0
         guard !limits.isOverQuota, broker.memory.held <= limits.heldMax else { return answer() }
+        // One batch can wake thousands of fetches, and TLS makes a copy of it for each.
+        if let connection, broker.memory.refusesLongAnswer(to: connection) { return answer() }
         let bytesMax = min(limits.bytesMax, connection?.answerBytesMax ?? .max)
         var mustAnswer = false
         var mustRead = false

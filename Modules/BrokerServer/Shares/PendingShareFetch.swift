@@ -89,9 +89,11 @@ final class PendingShareFetch: WaitingFetch {
         var limited = wish
         limited.bytesMax = min(wish.bytesMax, connection.answerBytesMax, Self.bytesMax)
         let (wish, id, sources) = (limited, id, stops[stop].sources)
+        let isSpared = broker.memory.isSpared(connection)
         connection.reserve(wish.bytesMax)
         broker.ask(stops[stop].shard) { broker, answer in
-            ShareVisit(broker.shard, sources, for: wish, of: id, answer: answer).goOn()
+            guard isSpared || !broker.memory.isFarOverBudget else { return answer([]) }
+            ShareVisit(broker, sources, for: wish, of: id, answer: answer).goOn()
         } then: { [self] (finds: [ShareVisit.Find]) in
             connection.reserve(-wish.bytesMax)
             for (place, find) in finds { note(find, at: place) }
@@ -147,6 +149,9 @@ private final class ShareVisit {
     typealias Find = (place: SharePlace, find: ShareFind)
 
     private let shard: Shard
+    private let memory: ClientMemory
+    /// By how much the first batch is larger than what the connection has reserved.
+    private var extraBytes = 0
     private let fetch: ShareFetchID
     private var sources: ArraySlice<ShareSource>
     /// What is still wanted.
@@ -159,13 +164,14 @@ private final class ShareVisit {
     private let answer: ([Find]) -> Void
 
     init(
-        _ shard: Shard,
+        _ broker: Broker,
         _ sources: [ShareSource],
         for wish: ShareWish,
         of fetch: ShareFetchID,
         answer: @escaping ([Find]) -> Void
     ) {
-        (self.shard, self.sources, self.wish) = (shard, sources[...], wish)
+        (self.shard, self.sources, self.wish) = (broker.shard, sources[...], wish)
+        self.memory = broker.memory
         (self.fetch, self.answer) = (fetch, answer)
     }
 
@@ -198,6 +204,10 @@ private final class ShareVisit {
         wish.recordsMax -= find.locked.offsetCount
         if find.isAlone { wish.recordsMax = 0 }
         wish.bytesMax -= find.records.readableBytes
+        if wish.bytesMax < 0, extraBytes == 0 {
+            extraBytes = -wish.bytesMax
+            memory.change(by: extraBytes)
+        }
         if !find.locked.isEmpty { hasRecords = true }
         if find.error == .none, !hasRecords { leader.notify(fetch, of: wish.group) }
     }
@@ -205,6 +215,7 @@ private final class ShareVisit {
     private func end() {
         missing -= 1
         guard missing == 0 else { return }
+        memory.change(by: -extraBytes)
         answer(finds.filter { $0.find.error != .none || !$0.find.locked.isEmpty })
     }
 }

@@ -193,6 +193,22 @@ import Testing
         #expect(!memory.mayAnswer(other))
     }
 
+    @Test func `far over the budget a fetch that has waited gets no records`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let (consumer, producer) = (try manual.connect(), try manual.connect())
+        let fetch = ServingTests.fetchRequest("t", 0, wait: 60_000)
+        manual.receive(TestClient.frame(.fetch, 11, fetch), on: consumer)
+        manual.receive(Self.largeRequest("t", bytes: 5_000), on: producer)
+        manual.broker.memory.change(by: 1 << 30)
+        manual.settle()
+        manual.broker.clients.endWaits()
+        manual.settle()
+        #expect(manual.broker.shard.table.partition("t", 0)?.highWatermark.rawValue == 1)
+        let bytes = try manual.answers(on: consumer).readableBytes
+        #expect(bytes > 0 && bytes < 5_000)
+    }
+
     @Test func `the event loops find the crowding address together, and forget it`() {
         let counts = SharedLimits(TestBroker.brokerOptions { _ in })
         var (first, second) = (CrowdingAddress(counts), CrowdingAddress(counts))

@@ -160,6 +160,23 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a batch that is larger than was wished counts until it is sent`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch([String(repeating: "x", count: 200_000)]))
+        try await stall(0, broker)
+        let member = try await ShareMember("1", broker)
+        var fetch = member.requests.fetch([0])
+        fetch.maxBytes = 1
+        let waiting = member.client.send(TestClient.frame(.shareFetch, 2, fetch))
+        try await waitForStall(0, notes: 2, broker)
+        let held = try await broker.reference.run { $0.memory.held }
+        #expect(held >= 200_000)
+        try await resume(0, broker)
+        #expect(try await got(waiting).count == 1)
+        try await eventually { try await broker.reference.run { $0.memory.held } == 0 }
+        try await broker.stop()
+    }
+
     @Test func `a partition cannot be acknowledged twice in one request`() async throws {
         let (broker, client) = try await start()
         try await produce(client, testBatch(["a"]))
