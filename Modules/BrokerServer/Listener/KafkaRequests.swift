@@ -19,10 +19,12 @@ enum KafkaRequests {
             divider: .produce,
             ProduceHandler.handle
         ),
+        // A partition takes 16 to 33 bytes in the request, and about 400 while the fetch waits.
         KafkaRequestEntry(
             .fetch,
             needs: [.topic(.read)],
             requestBytesMax: allTopicsBytesMax,
+            memoryPerByte: 12,
             itemsMax: LongRequests.partItemsMax,
             hasLongAnswers: true,
             FetchHandler.handle

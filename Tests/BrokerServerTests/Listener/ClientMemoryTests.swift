@@ -209,6 +209,16 @@ import Testing
         #expect(bytes > 0 && bytes < 5_000)
     }
 
+    @Test func `a fetch that waits counts what it keeps of each partition`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        var fetch = ServingTests.fetchRequest("t", 0, wait: 60_000)
+        fetch.topics[0].partitions = Array(repeating: fetch.topics[0].partitions[0], count: 200)
+        let channel = try manual.connect()
+        manual.receive(TestClient.frame(.fetch, 11, fetch), on: channel)
+        #expect(manual.broker.memory.held >= 200 * MemoryLayout<FetchItem>.stride)
+    }
+
     @Test func `the event loops find the crowding address together, and forget it`() {
         let counts = SharedLimits(TestBroker.brokerOptions { _ in })
         var (first, second) = (CrowdingAddress(counts), CrowdingAddress(counts))
