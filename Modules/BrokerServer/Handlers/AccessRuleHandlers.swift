@@ -28,13 +28,15 @@ enum AccessRuleHandlers {
         guard let filter else {
             return request.refuse(.invalidRequest, as: DescribeAclsResponse.self)
         }
-        let rules = broker.metadata.cluster.accessRules
-        broker.longRequests.make(
-            { rules.filter(filter.matches) },
-            then: { found in
-                broker.longRequests.answer(request, items: found.count, response(of: found))
+        broker.longRequests.runInTurn(request) { done in
+            let (rules, version) = (broker.metadata.cluster.accessRules, request.version)
+            broker.longRequests.make {
+                RequestDivider.body(response(of: rules.filter(filter.matches)), version)
+            } then: {
+                request.answer(body: $0, hasError: false)
+                done()
             }
-        )
+        }
     }
 
     /// The rules by resource; they come in this order.

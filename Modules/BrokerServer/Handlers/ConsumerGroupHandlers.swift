@@ -187,6 +187,15 @@ enum ConsumerGroupHandlers {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         let body = try DescribeGroupsRequest(reading: &reader, version: request.version)
+        broker.longRequests.runInTurn(request) { describe(body, broker, request, done: $0) }
+    }
+
+    private static func describe(
+        _ body: DescribeGroupsRequest,
+        _ broker: Broker,
+        _ request: KafkaRequest,
+        done: @escaping () -> Void
+    ) {
         let client = CoordinatorClient(request)
         let access = request.access
         // Each shard describes those that it coordinates. Shard -1 stands for a refused group.
@@ -211,6 +220,7 @@ enum ConsumerGroupHandlers {
                 return group
             }
             request.answer { response.write(to: &$0, version: request.version) }
+            done()
         }
     }
 

@@ -38,6 +38,8 @@ final class LongRequests {
     private var isTurnScheduled = false
     /// No part begins before this time.
     private var pauseEnd = NIODeadline.distantPast
+    /// For ``runInTurn(_:_:)``.
+    private(set) lazy var turns = WorkTurns(eventLoop: broker.eventLoop, underWayMax: 4)
 
     init(_ broker: Broker) { self.broker = broker }
 
@@ -86,6 +88,19 @@ final class LongRequests {
             },
             then: { request.answer(body: $0.body, hasError: $0.hasError) }
         )
+    }
+
+    /// Gathers an answer that takes much memory before it is counted, a few of them at a time.
+    ///
+    /// Nothing is done for a client that is gone when its turn comes.
+    func runInTurn(_ request: KafkaRequest, _ work: @escaping WorkTurns.Work) {
+        turns.run(for: request.connection.peer) { done in
+            guard request.connection.isClosed else { return work(done) }
+            request.answerNothing()
+            done()
+        } refused: {
+            request.close(.noMemory(request.api))
+        }
     }
 
     /// Makes something on the other thread, and takes it here.

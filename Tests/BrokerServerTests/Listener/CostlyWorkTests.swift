@@ -50,6 +50,25 @@ import Testing
         #expect(begun == [0, 1, 3, 4, 2])
     }
 
+    @Test func `groups are described a few at a time`() throws {
+        let manual = try ManualBroker()
+        var ends: [() -> Void] = []
+        for _ in 0..<4 {
+            manual.broker.longRequests.turns.run(for: "other", { ends.append($0) }, refused: {})
+        }
+        let clients = try (0..<3).map { _ in try manual.connect() }
+        let frame = TestClient.frame(.describeGroups, 5, DescribeGroupsRequest())
+        for client in clients { manual.receive(frame, on: client) }
+        #expect(manual.broker.longRequests.turns.waitingCount == 3)
+        clients[0].pipeline.syncOperations.fireChannelInactive()
+        let end = ends[0]
+        end()
+        manual.settle()
+        let areAnswered = try clients.map { try manual.answers(on: $0).readableBytes > 0 }
+        #expect(areAnswered == [false, true, true])
+        #expect(manual.broker.memory.held == 0)
+    }
+
     @Test func `searches by time wait for their turns, and other offsets do not`() throws {
         let manual = try ManualBroker()
         manual.createTopic("t")
