@@ -283,6 +283,12 @@ extension PendingFetch {
         if let connection { connection.reserve(bytes) } else { broker.memory.change(by: bytes) }
     }
 
+    /// Whether a first batch cannot be kept that is larger than what was reserved for it.
+    private var lacksMemory: Bool {
+        if let connection { return broker.memory.refusesLongAnswer(to: connection) }
+        return broker.memory.isFarOverBudget && broker.memory.held > limits.heldMax
+    }
+
     /// Reads the cold partitions one after the other, each with the room that is left.
     private func readCold(from start: Int, bytesMax: Int) {
         guard let place = items[start...].firstIndex(where: \.isCold),
@@ -327,6 +333,8 @@ extension PendingFetch {
         switch result {
         case .success(let records)
         where place != coldFirst && bytes > 0 && records.readableBytes > room:
+            break
+        case .success(let records) where records.readableBytes > room && lacksMemory:
             break
         case .success(let records):
             items[place].records = records

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import NIOCore
 import Testing
 
 @testable import BrokerServer
@@ -34,6 +35,24 @@ import Testing
         #expect(try await values(request) == ["old0"])
         request.topics.reverse()
         #expect(try await values(request) == ["new"])
+
+        // It gives none if others take far too much memory while the disk is read.
+        try await broker.reference.run { $0.memory.change(by: 1 << 30) }
+        let small = ServingTests.fetchRequest("old", 0, bytesMax: 1)
+        let waiting = client.send(TestClient.frame(.fetch, 12, small))
+        try await eventually {
+            try await broker.reference.run { broker -> Bool in
+                let connection = broker.clients.connections.values.first { $0.next != nil }
+                guard let connection, let frame = connection.next.take() else { return false }
+                broker.memory.change(by: -(1 << 30))
+                connection.dispatch(frame)
+                broker.memory.change(by: 1 << 30)
+                return true
+            }
+        }
+        let late = try TestClient.decode(try await waiting.get(), .fetch, 12, FetchResponse.self)
+        let values = testValues(late.responses.first?.partitions.first?.records)
+        #expect(values.isEmpty)
         try await broker.stop()
     }
 }
