@@ -209,6 +209,11 @@ extension SegmentReader {
         _ files: any FileStore
     ) throws(RaftLogError) -> (SnapshotMark, Snapshot) {
         let row = try row(at: snapshot.metadata.index)
+        // A replica that is filled from the snapshot goes on with its running hash and its offset.
+        guard row.isKnown else {
+            guard let span = view.span(holding: row.index) else { throw .outOfRange }
+            throw lost(row, in: span)
+        }
         guard row.term == snapshot.metadata.term else { throw .outOfRange }
         let point = LogPoint(after: row)
         let state = SnapshotState(

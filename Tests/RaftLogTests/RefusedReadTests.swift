@@ -138,6 +138,28 @@ import Testing
         }
     }
 
+    @Test func `no snapshot is saved at an entry whose row cannot be read`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        let batches: [BatchPayload?] = (0..<6).map { _ in makeBatch() }
+        try harness.append(log, term: 1, batches, commit: 6)
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        // This read brings the entries into their segment.
+        _ = try harness.readBatches(from: 0, below: 6, maxBytes: 1000)
+        let path = SegmentPath.of(store.directory, 1, "entries")
+        let bit = 8 * Int(SegmentPath.rowPosition(3, first: 1))
+        let next = bit + 8 * EntryRow.diskBytes
+        #expect(harness.files.flipBit(of: path, at: bit))
+        #expect(harness.files.flipBit(of: path, at: next))
+        harness.files.failRead(path: ".log", times: .max)
+        let done = Box<Result<Void, RaftLogError>>()
+        let snapshot = try RecoveryTests.snapshot(log, at: 3)
+        harness.directory.saveSnapshot(1001, snapshot) { done.set($0) }
+        harness.run()
+        #expect(throws: RaftLogError.self) { try done.value?.get() }
+        #expect(try harness.directory.loadSnapshot(1001) == nil)
+    }
+
     private func settled(_ files: MemoryFiles) throws -> Harness {
         let harness = try Harness(files)
         harness.run()
