@@ -12,6 +12,7 @@ struct MachineWatch {
     fileprivate var brokerClocks: [BrokerID: Int64] = [:]
     fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
     fileprivate var hasHangingWrites: [Int32: Bool] = [:]
+    fileprivate var failsToRead: [Int32: Bool] = [:]
     fileprivate var releases: [ControllerID: String] = [:]
     fileprivate var certificateFaults: [ControllerID: [CertificateFault]] = [:]
     /// Where the controllers' log ended at the last look, and at the one before.
@@ -97,6 +98,7 @@ extension ClusterController {
             }
             leaderState?.machines.certificateFaults[other.id] = faults
             leaderState?.machines.hasHangingWrites[other.id.rawValue] = found?.hasHangingWrites
+            leaderState?.machines.failsToRead[other.id.rawValue] = found?.failsToRead
             leaderState?.machines.releases[other.id] = found?.release
             let machine = found.map {
                 (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
@@ -161,6 +163,7 @@ extension ClusterController {
         let own = kept(clock.unixMilliseconds)
         watch.controllers[configuration.id.rawValue] = (store.disk, own)
         watch.hasHangingWrites[configuration.id.rawValue] = store.hasHangingWrites
+        watch.failsToRead[configuration.id.rawValue] = store.failsToRead
         let metadata = store.metadata
         var clocks: [Int64] = watch.controllers.values.map { $0.clock }
         clocks += metadata.onlineBrokers.compactMap { watch.brokerClocks[$0.id] }
@@ -169,6 +172,7 @@ extension ClusterController {
         for (id, machine) in watch.controllers.sorted(by: { $0.key < $1.key })
         where metadata.controllerReplicas.contains(where: { $0.id.rawValue == id }) {
             if watch.hasHangingWrites[id] == true { troubles.append(Self.hangingWrites(of: id)) }
+            if watch.failsToRead[id] == true { troubles.append(Self.failingReads(of: id)) }
             troubles.append(Self.trouble(of: machine.disk, ofController: id))
             troubles.append(Self.trouble(ofClock: machine.clock - usual, of: "controller \(id)"))
         }
@@ -201,6 +205,14 @@ extension ClusterController {
             what: "writes to the disk of controller \(id) do not return in time",
             advice: "Look at the disk: dmesg; iostat -x 1; smartctl -a. When most controllers "
                 + "cannot write, topics and brokers cannot change."
+        )
+    }
+
+    private static func failingReads(of id: Int32) -> TroubleReport {
+        TroubleReport(
+            what: "reads from the disk of controller \(id) fail or do not return",
+            advice: "Look at its journal and at the disk: dmesg; smartctl -a. While it leads, "
+                + "controllers that are behind may not catch up."
         )
     }
 

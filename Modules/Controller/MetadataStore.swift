@@ -54,6 +54,7 @@ public final class MetadataStore: Sendable {
         var members = ConfState()
         var disk = ClusterHealth.Disk.roomy
         var hasHangingWrites = false
+        var failsToRead = false
         var configured: [InterBrokerTarget] = []
         /// The controllers that other members have named.
         var learned: [ControllerPlace] = []
@@ -132,6 +133,12 @@ public final class MetadataStore: Sendable {
     public var hasHangingWrites: Bool {
         get { state.withLock { $0.hasHangingWrites } }
         set { state.withLock { $0.hasHangingWrites = newValue } }
+    }
+
+    /// Whether reads from that disk fail or do not return, as of the last look.
+    public var failsToRead: Bool {
+        get { state.withLock { $0.failsToRead } }
+        set { state.withLock { $0.failsToRead = newValue } }
     }
 
     /// The members of the metadata group, as far as this controller has applied changes.

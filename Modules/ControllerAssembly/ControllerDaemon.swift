@@ -172,6 +172,10 @@ public final class ControllerDaemon: Sendable {
                 common.control.fail(.software, reason: reason)
             }
             status.look(atWrite: manager.directory.runningWrite)
+            status.look(
+                atRead: manager.directory.runningBackgroundJob,
+                isFailing: manager.replica(.metadata)?.failsToRead == true
+            )
             status.update(manager.diskState)
             probeController()
         }

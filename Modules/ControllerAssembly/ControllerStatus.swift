@@ -18,6 +18,7 @@ final class ControllerStatus: Sendable {
         var isWaiting = false
         var isRemoved = false
         var writer = StuckWatch()
+        var reader = StuckWatch()
         /// What one version of the metadata says of the cluster.
         var version: MetadataVersion = 0
         var health = ClusterHealth()
@@ -66,6 +67,16 @@ final class ControllerStatus: Sendable {
         }
     }
 
+    /// Takes note of the job that the log's reader runs, and of failed reads; once a second.
+    func look(atRead job: UInt64?, isFailing: Bool) {
+        let isStuck = state.withLock { state in
+            state.reader.look(at: [job])
+            return state.reader.isStuck
+        }
+        // That thread also writes checkpoints, so hanging writes hold it up, too.
+        store.failsToRead = isFailing || (isStuck && !store.hasHangingWrites)
+    }
+
     /// The state of the cluster, as far as this controller knows it.
     private var health: ClusterHealth {
         let metadata = store.metadata
@@ -81,6 +92,7 @@ final class ControllerStatus: Sendable {
         health.disk = store.disk
         health.hasHangingDisk = store.hasHangingWrites
         if health.hasHangingDisk { health.troubles = ["writes to its disk do not return in time"] }
+        if store.failsToRead { health.troubles.append("reads from its disk fail or do not return") }
         health.keepsRecords = false
         health.controllers = store.leadership.leader == nil ? .leaderless : .led
         return health

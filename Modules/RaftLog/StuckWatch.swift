@@ -29,6 +29,9 @@ extension LogDirectory {
     /// The job of the thread that writes the write-ahead log.
     public var runningWrite: UInt64? { writer.executor.runningJob }
 
+    /// The job of the thread that does what can wait; in a controller it also reads.
+    public var runningBackgroundJob: UInt64? { writer.background.runningJob }
+
     /// The job of each thread that reads for clients and other replicas.
     public var runningReads: [UInt64?] { writer.readers.map { $0.runningJob } }
 }

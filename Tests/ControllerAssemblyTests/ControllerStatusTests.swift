@@ -38,6 +38,18 @@ import Testing
         #expect(isHealthy(after: 1, at: nil) && isHealthy(after: 20, at: nil))
     }
 
+    @Test func `the status says that reads fail or hang, until they work`() {
+        let status = ControllerStatus(1, store)
+        func isTold(after looks: Int, at job: UInt64?, isFailing: Bool = false) -> Bool {
+            for _ in 0..<looks { status.look(atRead: job, isFailing: isFailing) }
+            return status.line.hasSuffix("reads from its disk fail or do not return")
+        }
+        #expect(isTold(after: 1, at: nil, isFailing: true))
+        #expect(!isTold(after: 10, at: 1), "it is only slow")
+        #expect(isTold(after: 1, at: 1))
+        #expect(!isTold(after: 1, at: nil))
+    }
+
     @Test func `a controller is healthy when it has started, is a member and knows a leader`() {
         let status = ControllerStatus(1, store)
         lead(2, isConfirmed: false)

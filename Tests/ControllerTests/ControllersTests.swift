@@ -351,6 +351,9 @@ import Testing
         let stuck = ControllerCondition(diskState: 2, unixMilliseconds: 0, hasHangingWrites: true)
         world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: stuck))
         try await world.settle { try await troubles().contains { $0.hasPrefix("writes to") } }
+        let failing = ControllerCondition(diskState: 2, unixMilliseconds: 0, failsToRead: true)
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: failing))
+        try await world.settle { try await troubles().contains { $0.hasPrefix("reads from") } }
         world.brokers.answer(at: "c2:9190", nil)
         try await world.settle { try await troubles().count == 1 }
     }

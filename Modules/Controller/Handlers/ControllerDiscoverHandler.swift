@@ -24,6 +24,7 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
             diskState: store.disk.rawValue,
             unixMilliseconds: clock.unixMilliseconds,
             hasHangingWrites: store.hasHangingWrites ? true : nil,
+            failsToRead: store.failsToRead ? true : nil,
             release: Release.version
         )
         return ControllerDiscoverResponse(

@@ -20,6 +20,8 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
     public var unixMilliseconds: Int64
     /// True if a write to its disk does not return; otherwise nil, as from older releases.
     public var hasHangingWrites: Bool?
+    /// True if reads from its disk fail or do not return; otherwise nil, as from older releases.
+    public var failsToRead: Bool?
     /// The release that it runs; nil from older ones.
     public var release: String?
 
@@ -28,11 +30,13 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         diskState: Int8,
         unixMilliseconds: Int64,
         hasHangingWrites: Bool? = nil,
+        failsToRead: Bool? = nil,
         release: String? = nil
     ) {
         self.diskState = diskState
         self.unixMilliseconds = unixMilliseconds
         self.hasHangingWrites = hasHangingWrites
+        self.failsToRead = failsToRead
         self.release = release
     }
 
@@ -40,6 +44,7 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         case diskState = "disk_state"
         case unixMilliseconds = "unix_ms"
         case hasHangingWrites = "hanging_writes"
+        case failsToRead = "fails_to_read"
         case release
     }
 }
