@@ -230,6 +230,9 @@ public final class Broker {
         if metadata.version == 0, let controllers, controllers.standing != .led {
             manager.leaveForLackOfMetadata()
         }
+        if ticks % 10 == 0, shard.hearsControllers, metadata.version > 0 {
+            producerIDs.keep(atLeast: options.spareProducerIDs, at: now)
+        }
         markers.tick(at: now)
         verifications.tick()
         shareOffsets.tick()

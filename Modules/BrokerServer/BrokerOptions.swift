@@ -70,6 +70,8 @@ public struct BrokerOptions: Sendable {
     public var compactionMemoryBytes = 64 << 20
     /// Producer ids that are reserved at a time; default and limit 1,000.
     public var producerIDBlock: Int32 = 1_000
+    /// Producer ids that each shard keeps for a time without controllers; fewer than a block.
+    public var spareProducerIDs: Int64 = 500
     /// In which time all that is on disk is read once and verified; 0 for never, default a week.
     public var scrubPeriod = TimeAmount.hours(7 * 24)
     /// Groups on this disk, and new ones without other voters, elect in later terms; default 0.

@@ -80,6 +80,8 @@ final class ProducerIDs {
     private var end: Int64 = 0
     private var waiting: Deque<(Int64?) -> Void> = []
     private var isAsking = false
+    /// Before this time no block is asked for that nobody waits for.
+    private var nextRefill = NIODeadline.distantPast
     private let reserve: (@escaping (Range<Int64>?) -> Void) -> Void
 
     /// Requests that wait for a block; more are refused.
@@ -112,6 +114,15 @@ final class ProducerIDs {
         }
         guard waiting.count < Self.waitingMax else { return completion(nil) }
         waiting.append(completion)
+        ask()
+    }
+
+    /// Gets a new block before it is needed, so that producers can begin while no controller leads.
+    ///
+    /// It replaces the rest of the old one. Controllers that refuse are asked every ten seconds.
+    func keep(atLeast count: Int64, at now: NIODeadline) {
+        guard end - next < count, now >= nextRefill else { return }
+        nextRefill = now + .seconds(10)
         ask()
     }
 

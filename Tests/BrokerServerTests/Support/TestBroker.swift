@@ -224,6 +224,8 @@ final class TestBroker: Sendable {
         )
         options.defaultReplicationFactor = 1
         options.offsetsTopicReplicationFactor = 1
+        // The metadata change only when the test wants it.
+        options.spareProducerIDs = 0
         options.offsetsTopicPartitions = 2
         options.transactionTopicReplicationFactor = 1
         options.transactionTopicPartitions = 2
