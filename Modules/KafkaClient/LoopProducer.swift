@@ -18,6 +18,7 @@ public final class LoopProducer {
     private var last: PartitionQueue?
     private var sharedIdentity: ProducerIdentity?
     private var identityWaiters: [ClientCore.Completion<ProducerIdentity>] = []
+    private var identityRefusals = 0
     private var roomWaiters: [() -> Void] = []
     private var flushWaiters: [() -> Void] = []
     private(set) var isClosed = false
@@ -136,8 +137,14 @@ public final class LoopProducer {
         }
         identityWaiters.append(completion)
         guard identityWaiters.count == 1 else { return }
-        core.newProducerIdentity { [self] result in
-            if case .success(let identity) = result { sharedIdentity = identity }
+        core.newProducerIdentity(refusals: identityRefusals) { [self] result in
+            switch result {
+            case .success(let identity): (sharedIdentity, identityRefusals) = (identity, 0)
+            case .failure(.refused(.coordinatorNotAvailable, _)):
+                identityRefusals += 1
+                if core.brokers.isEmpty { core.refresh { _ in } }
+            case .failure: if identityRefusals > 0 { identityRefusals += 1 }
+            }
             let waiters = identityWaiters
             identityWaiters = []
             for waiter in waiters { waiter(result) }
@@ -147,8 +154,13 @@ public final class LoopProducer {
 
 extension ClientCore {
     /// Asks any broker for a producer id.
-    func newProducerIdentity(_ completion: @escaping Completion<ProducerIdentity>) {
-        anyConnection { [self] result in
+    ///
+    /// - Parameter refusals: how many attempts have failed since a broker had no ids. Such a broker
+    ///   may be cut off from the controllers, so all are asked in turn.
+    func newProducerIdentity(refusals: Int, _ completion: @escaping Completion<ProducerIdentity>) {
+        let known = brokers.sorted { $0.key < $1.key }.map(\.value)
+        let address: Address? = refusals == 0 || known.isEmpty ? nil : known[refusals % known.count]
+        connection(to: address) { [self] result in
             switch result {
             case .failure(let error): completion(.failure(error))
             case .success(let connection):

@@ -24,6 +24,22 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `another broker is asked if one has no producer ids`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        let other = try await FakeBroker.start(id: 1)
+        await other.create("orders")
+        await broker.with { state in
+            state.clusterBrokers[1] = other.address
+            state.mischief = { api, _ in
+                api == .initProducerID ? .refuse(.coordinatorNotAvailable) : .none
+            }
+        }
+        try await ClusterClientTests.send(["a"], over: client)
+        #expect(await other.with { $0.requests[.initProducerID] } == 1)
+        await client.close()
+        for one in [broker, other] { await one.stop() }
+    }
+
     @Test(arguments: [Acks.none, .leader, .all])
     func `every acknowledgement is understood`(_ acks: Acks) async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
