@@ -56,6 +56,8 @@ public final class Broker {
     let topicCreator: TopicCreator
     /// Gives out the ids of idempotent producers.
     let producerIDs: ProducerIDs
+    /// Whether the controllers' metadata were at least as new as these at the last heartbeat.
+    private(set) var trustsControllers = false
     /// Tells partitions how transactions have ended.
     private(set) lazy var markers = TransactionMarkers(self)
     /// Asks coordinators whether partitions belong to transactions.
@@ -230,7 +232,7 @@ public final class Broker {
         if metadata.version == 0, let controllers, controllers.standing != .led {
             manager.leaveForLackOfMetadata()
         }
-        if ticks % 10 == 0, shard.hearsControllers, metadata.version > 0 {
+        if ticks % 10 == 0, shard.hearsControllers, trustsControllers {
             producerIDs.keep(atLeast: options.spareProducerIDs, at: now)
         }
         markers.tick(at: now)
@@ -292,6 +294,15 @@ extension Broker {
 
     /// Asks the controller link to pull what is missing.
     func pullMetadata() { pullSignal.send() }
+
+    /// Notes on all shards whether spare producer ids may be reserved.
+    ///
+    /// Older controllers would give ids that are in use, and each block would raise their version
+    /// until they no longer look older.
+    func controllersAnswered(areOlder: Bool) {
+        if others.number == 0 { others.tellAll { $0.controllersAnswered(areOlder: areOlder) } }
+        trustsControllers = !areOlder
+    }
 
     /// Notes on all shards that the controllers had no newer metadata at a time.
     func metadataWasCurrent(at time: NIODeadline) {

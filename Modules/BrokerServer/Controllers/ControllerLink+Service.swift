@@ -136,9 +136,11 @@ extension ControllerLink {
             {
                 BrokerLogLines.leaderShowsNoKey(leaderAddress, logger)
             }
-            olderAnswers = answer.metadataVersion < request.metadataVersion ? olderAnswers + 1 : 0
+            let areOlder = answer.metadataVersion < request.metadataVersion
+            olderAnswers = areOlder ? olderAnswers + 1 : 0
             let hasForgotten = olderAnswers > Self.olderAnswersMax
             try await broker.run { broker in
+                broker.controllersAnswered(areOlder: areOlder)
                 if hasForgotten { broker.shard.shared.limits.troubles.note(.olderControllers) }
                 // An older leader tells no time.
                 let time = answer.unixMilliseconds ?? broker.shard.unixMilliseconds

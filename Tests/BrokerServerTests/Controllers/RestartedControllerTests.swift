@@ -52,6 +52,7 @@ import Testing
         let broker = try await TestBroker.start()
         try await broker.createTopic("orders")
         let troubles = try await broker.reference.run { $0.shard.shared.limits.troubles }
+        try await broker.reference.run { $0.controllersAnswered(areOlder: false) }
         let executor = ThreadExecutor(name: "state")
         let state = try BrokerStateFile.ofFirstBroker(on: executor)
         var configuration = ControllerLink.Configuration.ofFirstBroker()
@@ -62,6 +63,7 @@ import Testing
         let work = Task { await link.run(for: broker.reference) }
         defer { work.cancel() }
         try await eventually("it is noticed") { troubles.current() == [.olderControllers] }
+        #expect(try await broker.reference.run { !$0.trustsControllers }, "for spare producer ids")
         work.cancel()
         await work.value
         try await broker.stop()

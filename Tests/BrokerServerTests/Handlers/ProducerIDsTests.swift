@@ -41,6 +41,7 @@ import Testing
 
     @Test func `a broker reserves ids before the first producer comes`() async throws {
         let broker = try await TestBroker.start { $0.spareProducerIDs = 1 }
+        try await broker.reference.run { $0.controllersAnswered(areOlder: false) }
         try await eventually {
             try await broker.reference.run { $0.played.cluster.nextProducerID > 0 }
         }

@@ -79,8 +79,6 @@ final class SimulatedBroker {
             advertisedClient: Address(host: "127.0.0.1", port: 9092)
         )
         options.transactions.timeoutCheckInterval = .seconds(1)
-        // Their refill goes by the real clock.
-        options.spareProducerIDs = 0
         return options
     }
 
