@@ -173,6 +173,7 @@ public final class Broker {
         shard.recordWriter = recordWriter
         shard.transactions = transactions
         shard.transactionVerifier = verifications
+        producerIDs.reservedEnd = { [metadata] in metadata.cluster.nextProducerID }
     }
 
     /// The broker as other threads may hold it.
@@ -295,13 +296,14 @@ extension Broker {
     /// Asks the controller link to pull what is missing.
     func pullMetadata() { pullSignal.send() }
 
-    /// Notes on all shards whether spare producer ids may be reserved.
+    /// Notes on all shards whether producer ids may be reserved.
     ///
     /// Older controllers would give ids that are in use, and each block would raise their version
     /// until they no longer look older.
     func controllersAnswered(areOlder: Bool) {
         if others.number == 0 { others.tellAll { $0.controllersAnswered(areOlder: areOlder) } }
         trustsControllers = !areOlder
+        producerIDs.controllersAreOlder = areOlder
     }
 
     /// Notes on all shards that the controllers had no newer metadata at a time.

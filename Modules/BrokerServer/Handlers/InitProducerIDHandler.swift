@@ -76,6 +76,10 @@ enum InitProducerIDHandler {
 /// - Invariant: an id is given once. The rest of a block is lost when the process ends, which
 ///   costs nothing: there are 2^63 of them.
 final class ProducerIDs {
+    /// While this holds no block is asked for; the rest of the present one is still given out.
+    var controllersAreOlder = false
+    /// The number up to which the broker's metadata say that ids have been reserved.
+    var reservedEnd: () -> Int64 = { 0 }
     private var next: Int64 = 0
     private var end: Int64 = 0
     private var waiting: Deque<(Int64?) -> Void> = []
@@ -128,10 +132,15 @@ final class ProducerIDs {
 
     private func ask() {
         guard !isAsking else { return }
+        guard !controllersAreOlder else { return failAll() }
         isAsking = true
+        // Older controllers may answer before a heartbeat has shown what they are.
+        let firstUnused = reservedEnd()
         reserve { block in
             self.isAsking = false
-            guard let block, !block.isEmpty else { return self.failAll() }
+            guard let block, !block.isEmpty, block.lowerBound >= firstUnused else {
+                return self.failAll()
+            }
             self.next = block.lowerBound
             self.end = block.upperBound
             while self.next < self.end, let first = self.waiting.popFirst() {

@@ -39,6 +39,21 @@ import Testing
         #expect(given == [0, 1, 10])
     }
 
+    @Test func `no ids are taken from older controllers`() {
+        var blocks: [Range<Int64>] = [8..<10, 10..<12, 20..<22]
+        let ids = ProducerIDs { completion in
+            completion(blocks.isEmpty ? nil : blocks.removeFirst())
+        }
+        ids.reservedEnd = { 10 }
+        var given: [Int64?] = []
+        for _ in 0..<2 { ids.next { given.append($0) } }
+        ids.controllersAreOlder = true
+        for _ in 0..<2 { ids.next { given.append($0) } }
+        ids.controllersAreOlder = false
+        ids.next { given.append($0) }
+        #expect(given == [nil, 10, 11, nil, 20])
+    }
+
     @Test func `a broker reserves ids before the first producer comes`() async throws {
         let broker = try await TestBroker.start { $0.spareProducerIDs = 1 }
         try await broker.reference.run { $0.controllersAnswered(areOlder: false) }
