@@ -15,7 +15,7 @@ enum ConsumerGroupHandlers {
             guard let topic = cluster.topic(named: name.text) else { return 0 }
             return access.sees(.topic(name.text)) ? topic.partitions.count : 0
         }
-        coordinate(body, of: body.groupId, broker, request) {
+        awaitMembers(body, of: body.groupId, broker, request) {
             $0.joinGroup($1, $2, partitionCount: count, answer: $3)
         }
     }
@@ -26,7 +26,7 @@ enum ConsumerGroupHandlers {
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
         let body = try SyncGroupRequest(reading: &reader, version: request.version)
-        coordinate(body, of: body.groupId, broker, request) { $0.syncGroup($1, $2, answer: $3) }
+        awaitMembers(body, of: body.groupId, broker, request) { $0.syncGroup($1, $2, answer: $3) }
     }
 
     static func heartbeat(
@@ -272,6 +272,39 @@ enum ConsumerGroupHandlers {
         }
         ask(body, of: group, broker, request, handle) { response in
             request.answer { response.write(to: &$0, version: request.version) }
+        }
+    }
+
+    /// Like `coordinate`, for a request that waits as long as the group's members like.
+    ///
+    /// It counts for the memory of clients only until the coordinator has taken it. The coordinator
+    /// keeps a copy of what it needs, within its own limits.
+    private static func awaitMembers<Body: Sendable, Response: RefusableResponse & Sendable>(
+        _ body: Body,
+        of group: String,
+        _ broker: Broker,
+        _ request: KafkaRequest,
+        _ handle: @escaping Handle<Body, Response>
+    ) {
+        guard request.allows(.read, .group(group)) else {
+            return request.refuse(.groupAuthorizationFailed, as: Response.self)
+        }
+        var waiting = request
+        waiting.clientID = KafkaConnection.kept(request.clientID)
+        var (isAnswered, released) = (false, 0)
+        ask(body, of: group, broker, request, handle) { [waiting] response in
+            isAnswered = true
+            // The answer gives all of it back.
+            waiting.connection.reserve(released)
+            waiting.answer { response.write(to: &$0, version: waiting.version) }
+        }
+        // A shard takes questions in their order.
+        broker.ask(broker.shard(coordinating: group)) { _, answer in
+            answer(true)
+        } then: { (_: Bool) in
+            guard !isAnswered else { return }
+            released = request.memory
+            request.connection.reserve(-released)
         }
     }
 

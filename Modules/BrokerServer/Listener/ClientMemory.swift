@@ -45,7 +45,7 @@ final class ClientMemory {
     /// each other.
     static let untoldMax = 64 << 10
     private var crowding: CrowdingAddress
-    /// What the requests of closed connections still hold, by address; a join can wait for long.
+    /// What the requests of closed connections still hold, by address.
     private var leftBehind: [String: Int] = [:]
     private var waiting: Deque<KafkaConnection> = []
     /// How long the favored connection may be silent.

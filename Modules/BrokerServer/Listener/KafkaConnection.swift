@@ -236,7 +236,7 @@ extension KafkaConnection {
     }
 
     /// The text, or "" if it is long: a client may send 32 KiB, which no limit would count.
-    private static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
+    static func kept(_ text: String) -> String { text.utf8.count <= 255 ? text : "" }
 
     /// Reads on if that was asked for, or waits for memory.
     private func readOn() {

@@ -11,7 +11,7 @@ struct KafkaRequest {
     let version: Int16
     let correlationID: Int32
     /// The client id of the header; empty if there was none.
-    let clientID: String
+    var clientID: String
     let connection: KafkaConnection
     let slot: UInt64
     /// The memory that the request takes until it is answered, in bytes; an estimate.

@@ -132,6 +132,35 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a join that waits holds none of the clients' memory`() async throws {
+        let broker = try await TestBroker.start()
+        let (first, second) = (try await broker.client(), try await broker.client())
+        try await Self.makeCoordinator(broker, first)
+        var offered = JoinGroupRequest.JoinGroupRequestProtocol()
+        offered.name = "range"
+        offered.metadata = ByteBuffer(repeating: 1, count: 20_000)
+        var join = JoinGroupRequest()
+        (join.groupId, join.protocolType, join.protocols) = ("g", "consumer", [offered])
+        (join.sessionTimeoutMs, join.rebalanceTimeoutMs) = (600_000, 600_000)
+        let joined = try await first.call(.joinGroup, 3, join, JoinGroupResponse.self)
+        try #require(joined.errorCode == 0)
+        try await second.push(TestClient.frame(.joinGroup, 3, join))
+        try await eventually("the second member waits") {
+            let request = Self.describeGroups(["g"])
+            let told: DescribeGroupsResponse = try await Self.call(first, .describeGroups, request)
+            return told.groups.first?.members.count == 2
+        }
+        await second.close()
+        try await eventually { try await broker.reference.run { $0.memory.held == 0 } }
+
+        // Its answer gives nothing back a second time.
+        join.memberId = joined.memberId
+        let again = try await first.call(.joinGroup, 3, join, JoinGroupResponse.self)
+        #expect(again.members.count == 2)
+        try await eventually { try await broker.reference.run { $0.memory.held == 0 } }
+        try await broker.stop()
+    }
+
     @Test func `far over the budget only short answers are kept`() async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()
