@@ -56,8 +56,6 @@ public final class Broker {
     let topicCreator: TopicCreator
     /// Gives out the ids of idempotent producers.
     let producerIDs: ProducerIDs
-    /// Whether the controllers' metadata were at least as new as these at the last heartbeat.
-    private(set) var trustsControllers = false
     /// Tells partitions how transactions have ended.
     private(set) lazy var markers = TransactionMarkers(self)
     /// Asks coordinators whether partitions belong to transactions.
@@ -233,7 +231,7 @@ public final class Broker {
         if metadata.version == 0, let controllers, controllers.standing != .led {
             manager.leaveForLackOfMetadata()
         }
-        if ticks % 10 == 0, shard.hearsControllers, trustsControllers {
+        if ticks % 10 == 0, shard.hearsControllers, producerIDs.controllersAreOlder == false {
             producerIDs.keep(atLeast: options.spareProducerIDs, at: now)
         }
         markers.tick(at: now)
@@ -302,7 +300,6 @@ extension Broker {
     /// until they no longer look older.
     func controllersAnswered(areOlder: Bool) {
         if others.number == 0 { others.tellAll { $0.controllersAnswered(areOlder: areOlder) } }
-        trustsControllers = !areOlder
         producerIDs.controllersAreOlder = areOlder
     }
 

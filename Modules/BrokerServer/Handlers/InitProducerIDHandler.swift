@@ -76,8 +76,11 @@ enum InitProducerIDHandler {
 /// - Invariant: an id is given once. The rest of a block is lost when the process ends, which
 ///   costs nothing: there are 2^63 of them.
 final class ProducerIDs {
-    /// While this holds no block is asked for; the rest of the present one is still given out.
-    var controllersAreOlder = false
+    /// Whether the controllers' metadata are older than the broker's; nil before the first
+    /// heartbeat.
+    ///
+    /// While they are, no block is asked for. The rest of the present one is still given out.
+    var controllersAreOlder: Bool?
     /// The number up to which the broker's metadata say that ids have been reserved.
     var reservedEnd: () -> Int64 = { 0 }
     private var next: Int64 = 0
@@ -132,7 +135,7 @@ final class ProducerIDs {
 
     private func ask() {
         guard !isAsking else { return }
-        guard !controllersAreOlder else { return failAll() }
+        guard controllersAreOlder != true else { return failAll() }
         isAsking = true
         // Older controllers may answer before a heartbeat has shown what they are.
         let firstUnused = reservedEnd()

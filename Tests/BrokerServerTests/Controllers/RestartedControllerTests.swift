@@ -63,7 +63,7 @@ import Testing
         let work = Task { await link.run(for: broker.reference) }
         defer { work.cancel() }
         try await eventually("it is noticed") { troubles.current() == [.olderControllers] }
-        #expect(try await broker.reference.run { !$0.trustsControllers }, "for spare producer ids")
+        #expect(try await broker.reference.run { $0.producerIDs.controllersAreOlder == true })
         work.cancel()
         await work.value
         try await broker.stop()
