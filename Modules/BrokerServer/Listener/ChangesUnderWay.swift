@@ -7,8 +7,9 @@ import NIOCore
 /// that builds on a change before that change is answered. Batches, acknowledgements and the
 /// requests of members and transactions are not counted: their partition keeps them in order.
 ///
-/// But JoinGroup and SyncGroup wait for each other. Their answers can have a megabyte, and count
-/// only when they are back from the group's shard: by then thousands more could have begun.
+/// But requests that are answered with members or assignments wait for each other. These answers
+/// take long to make and can have a megabyte. They count only when they are back from the group's
+/// shard: by then thousands more could have begun.
 struct ChangesUnderWay {
     private enum Kind {
         /// A consumer's offsets. Its heartbeats and further commits go on meanwhile.
@@ -22,7 +23,7 @@ struct ChangesUnderWay {
         case alone
     }
 
-    private var joinsAndSyncs = 0
+    private var assignmentRequests = 0
     private var commits = 0
     private var adminChanges = 0
     /// The API of all that `adminChanges` counts.
@@ -49,11 +50,11 @@ struct ChangesUnderWay {
 
     /// Whether a request has to wait.
     func holdBack(_ frame: ByteBuffer) -> Bool {
-        guard joinsAndSyncs + commits + adminChanges > 0,
+        guard assignmentRequests + commits + adminChanges > 0,
             let key: Int16 = frame.getInteger(at: frame.readerIndex),
             let api = ApiKey(rawValue: key)
         else { return false }
-        if joinsAndSyncs > 0, Self.isJoinOrSync(api) { return true }
+        if assignmentRequests > 0, Self.asksForAssignment(api) { return true }
         let kind = Self.kind(of: api)
         if adminChanges > 0 {
             return api != adminAPI || (kind == .alone && !isForOtherTopics(api, frame))
@@ -92,7 +93,7 @@ struct ChangesUnderWay {
     }
 
     private mutating func count(_ api: ApiKey, _ step: Int) {
-        if Self.isJoinOrSync(api) { joinsAndSyncs += step }
+        if Self.asksForAssignment(api) { assignmentRequests += step }
         guard let kind = Self.kind(of: api) else { return }
         if kind == .commit {
             commits += step
@@ -102,8 +103,9 @@ struct ChangesUnderWay {
         }
     }
 
-    private static func isJoinOrSync(_ api: ApiKey) -> Bool {
-        api == .joinGroup || api == .syncGroup
+    private static func asksForAssignment(_ api: ApiKey) -> Bool {
+        api == .joinGroup || api == .syncGroup || api == .consumerGroupHeartbeat
+            || api == .shareGroupHeartbeat
     }
 
     private static func kind(of api: ApiKey) -> Kind? {

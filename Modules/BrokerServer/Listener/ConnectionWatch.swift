@@ -15,6 +15,8 @@ final class ConnectionWatch {
     private var isRoundScheduled = false
     /// How long each connection may go on before it has to wait there.
     private(set) var turns = DispatchTurns()
+    /// The room that the connections share for requests under way.
+    let pipelines = PipelineDepth.Shared()
     private var lines = LineBudget<String>()
     private var dropLines = LineBudget<String>()
 

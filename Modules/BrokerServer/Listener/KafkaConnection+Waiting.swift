@@ -19,13 +19,23 @@ extension KafkaConnection {
         return !broker.memory.mayTake(self)
     }
 
+    /// Whether this may be the one connection that goes on while memory is short.
+    ///
+    /// Yes if a request is half read, if the client reads its answers, or if it wants no records.
+    ///
+    /// A new client asks for metadata first, and must get them while others catch up.
+    var mayBeFavored: Bool {
+        guard let next, !takesAnswers else { return true }
+        return !KafkaRequests.fetchesRecords(next.getInteger(at: next.readerIndex))
+    }
+
     private func hasLongAnswer(_ frame: ByteBuffer) -> Bool {
         frame.getInteger(at: frame.readerIndex).map(KafkaRequests.hasLongAnswers) ?? false
     }
 
     /// Whether a request waits until earlier ones are answered.
     func waitsForEarlier(_ frame: ByteBuffer) -> Bool {
-        changes.holdBack(frame) || (awaitsLongAnswer && hasLongAnswer(frame))
+        depth.isFull || changes.holdBack(frame) || (awaitsLongAnswer && hasLongAnswer(frame))
     }
 }
 

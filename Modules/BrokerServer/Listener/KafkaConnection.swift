@@ -65,6 +65,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     private(set) var awaitsLongAnswer = false
     /// The unanswered changes for which later requests wait.
     private(set) var changes = ChangesUnderWay()
+    /// How many of its requests are under way.
+    private(set) var depth: PipelineDepth
     /// The slot of a request that holds back all later ones, such as a login or a very long one.
     private(set) var blockingSlot: UInt64?
     /// What the quotas have counted for this connection, and whether it has to wait.
@@ -108,6 +110,7 @@ final class KafkaConnection: ChannelDuplexHandler {
         self.listener = listener
         self.login = listener.mechanisms.isEmpty ? nil : ConnectionLogin()
         self.limits = limits
+        self.depth = PipelineDepth(broker.watch.pipelines)
         self.splitter = KafkaFrameSplitter(limit: limits.requestBytesMax)
     }
 
@@ -289,6 +292,7 @@ extension KafkaConnection {
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
             if api != .metadata, api != .findCoordinator { vainSearches = 0 }
+            depth.begin(api)
             changes.begin(api, slot: request.slot, frame)
             guard !request.needsMissingRules else { return request.close(.noCluster) }
             reader.itemsLeft = entry.itemsMax
@@ -324,6 +328,7 @@ extension KafkaConnection {
     ) {
         requestBytes -= request.memory
         if KafkaRequests.hasLongAnswers(request.api.rawValue) { awaitsLongAnswer = false }
+        depth.end(request.api)
         changes.end(request.api, slot: request.slot)
         if request.slot == blockingSlot { blockingSlot = nil }
         guard !isClosed else {
@@ -430,16 +435,6 @@ extension KafkaConnection {
     var answerBytesMax: Int {
         let fairMax = min(limits.answerBytesMax, broker.memory.shareMax(of: self) / 8)
         return broker.quotas.areNone ? fairMax : min(fairMax, fetchBytesMax(of: lastClientID))
-    }
-
-    /// Whether this may be the one connection that goes on while memory is short.
-    ///
-    /// Yes if a request is half read, if the client reads its answers, or if it wants no records.
-    ///
-    /// A new client asks for metadata first, and must get them while others catch up.
-    var mayBeFavored: Bool {
-        guard let next, !takesAnswers else { return true }
-        return !KafkaRequests.fetchesRecords(next.getInteger(at: next.readerIndex))
     }
 
     /// Counts memory that an answer is about to take, or gives it back.

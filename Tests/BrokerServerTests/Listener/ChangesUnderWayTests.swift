@@ -63,8 +63,9 @@ import Testing
         #expect(waits(.deleteGroups, behind: .offsetCommit))
     }
 
-    @Test(arguments: [ApiKey.joinGroup, .syncGroup])
-    func `joins and syncs hold back only each other`(earlier: ApiKey) {
+    @Test(arguments: [ApiKey.joinGroup, .syncGroup, .consumerGroupHeartbeat, .shareGroupHeartbeat])
+    func `requests for assignments hold back only each other`(earlier: ApiKey) {
+        #expect(waits(earlier, behind: earlier))
         #expect(waits(.joinGroup, behind: earlier))
         #expect(waits(.syncGroup, behind: earlier))
         for api: ApiKey in [.heartbeat, .leaveGroup, .offsetFetch, .createTopics] {
