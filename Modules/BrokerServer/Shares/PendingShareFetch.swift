@@ -75,8 +75,10 @@ final class PendingShareFetch: WaitingFetch {
 
     private func note(_ find: ShareFind, at place: SharePlace) {
         exchange.tell(of: place) { $0.find = find }
-        if find.error != .none { deadline = min(deadline, broker.eventLoop.now + Self.errorPause) }
+        if find.error != .none { endSoon() }
     }
+
+    private func endSoon() { deadline = min(deadline, broker.eventLoop.now + Self.errorPause) }
 
     private func look() {
         stopWaiting()
@@ -92,10 +94,15 @@ final class PendingShareFetch: WaitingFetch {
         let isSpared = broker.memory.isSpared(connection)
         connection.reserve(wish.bytesMax)
         broker.ask(stops[stop].shard) { broker, answer in
-            guard isSpared || !broker.memory.isFarOverBudget else { return answer([]) }
-            ShareVisit(broker, sources, for: wish, of: id, answer: answer).goOn()
-        } then: { [self] (finds: [ShareVisit.Find]) in
+            guard isSpared || !broker.memory.isFarOverBudget else { return answer(nil) }
+            ShareVisit(broker, sources, for: wish, of: id, answer: { answer($0) }).goOn()
+        } then: { [self] (finds: [ShareVisit.Find]?) in
             connection.reserve(-wish.bytesMax)
+            guard let finds else {
+                // Nothing wakes this fetch when memory is free: the client has to ask again.
+                endSoon()
+                return visit(stop + 1)
+            }
             for (place, find) in finds { note(find, at: place) }
             guard let first = finds.first(where: { !$0.find.locked.isEmpty }) else {
                 return visit(stop + 1)

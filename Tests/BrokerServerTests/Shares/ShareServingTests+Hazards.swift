@@ -177,6 +177,22 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a fetch that finds no memory does not wait until its deadline`() async throws {
+        let (broker, _) = try await start()
+        let member = try await ShareMember("1", broker)
+        let fetch = member.requests.fetch(wait: 3_600_000)
+        let waiting = member.client.send(TestClient.frame(.shareFetch, 2, fetch))
+        try await eventually { try await broker.reference.run { !$0.shard.shares.fetches.isEmpty } }
+        try await broker.reference.run { broker in
+            broker.memory.change(by: 1 << 30)
+            for parked in Array(broker.shard.shares.fetches.values) { parked.wake() }
+        }
+        try await eventually { try await broker.reference.run { $0.shard.shares.fetches.isEmpty } }
+        try await broker.reference.run { $0.memory.change(by: -(1 << 30)) }
+        #expect(try await got(waiting).isEmpty)
+        try await broker.stop()
+    }
+
     @Test func `a partition cannot be acknowledged twice in one request`() async throws {
         let (broker, client) = try await start()
         try await produce(client, testBatch(["a"]))
