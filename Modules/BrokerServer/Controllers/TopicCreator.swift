@@ -142,8 +142,13 @@ final class TopicCreator {
             defaultPartitions,
             replicas: defaultReplicationFactor
         )
-        request.countMutations(Int(defaultPartitions))
+        // Counted before the answer, so that the request's next topic has to wait.
+        let count = Int(defaultPartitions)
+        request.countMutations(count)
+        let bucket = request.connection.broker.quotas.share(of: request.clientID, request.principal)
+            .mutation
         create(topic, for: request.requester) { code in
+            if Self.lacksRoom(code) { bucket?.refund(count) }
             // Others may pass: a broker comes back, the controllers elect their leader.
             if code == KafkaError.policyViolation.rawValue { refused(.policyViolation) }
         }
@@ -172,11 +177,16 @@ final class TopicCreator {
         let configs = ["cleanup.policy": "compact"]
         create(describe(name.text, partitions, replicas: replicas, configs: configs)) { code in
             // Other refusals pass by themselves.
-            let lasting: [KafkaError] = [.invalidReplicationFactor, .policyViolation]
-            if lasting.map(\.rawValue).contains(code), self.metadata.cluster.topic(name) == nil {
+            if Self.lacksRoom(code), self.metadata.cluster.topic(name) == nil {
                 self.limits.troubles.note(.internalTopic(name.text))
             }
         }
+    }
+
+    /// Whether an error code says that the brokers cannot hold a topic's copies.
+    private static func lacksRoom(_ code: Int16) -> Bool {
+        code == KafkaError.invalidReplicationFactor.rawValue
+            || code == KafkaError.policyViolation.rawValue
     }
 
     /// Says in the log that clients name more new topics than may be created.

@@ -32,7 +32,7 @@ final class QuotaBucket: Sendable {
     /// Counts what is used, and says how long the client has to wait now.
     func use(_ amount: Int, at now: NIODeadline) -> TimeAmount {
         let now = Int64(clamping: now.uptimeNanoseconds)
-        let cost = Int64(min(Double(max(0, amount)) / rate * 1e9, Double(waitMax)))
+        let cost = nanoseconds(toEarn: amount)
         var before = end.load(ordering: .relaxed)
         while true {
             let after = min(max(before, now - Self.window) + cost, now + waitMax)
@@ -44,6 +44,15 @@ final class QuotaBucket: Sendable {
             if result.exchanged { return .nanoseconds(max(0, after - now)) }
             before = result.original
         }
+    }
+
+    /// Takes back what was counted for something that has not happened.
+    func refund(_ amount: Int) {
+        _ = end.wrappingSubtract(nanoseconds(toEarn: amount), ordering: .relaxed)
+    }
+
+    private func nanoseconds(toEarn amount: Int) -> Int64 {
+        Int64(min(Double(max(0, amount)) / rate * 1e9, Double(waitMax)))
     }
 
     /// Whether a new one would do the same.

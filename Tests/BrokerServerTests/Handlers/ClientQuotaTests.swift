@@ -328,6 +328,12 @@ struct ClientQuotaTests {
             topic.name = name
             return topic
         }
+        // Those that are refused cost nothing.
+        let refusal = KafkaError.policyViolation.rawValue
+        try await broker.reference.run { $0.played.creationError = refusal }
+        let refused = try await client.call(.metadata, 9, request, MetadataResponse.self)
+        #expect(refused.topics.map(\.errorCode) == [refusal, refusal])
+        try await broker.reference.run { $0.played.creationError = nil }
         let answer = try await client.call(.metadata, 9, request, MetadataResponse.self)
         #expect(answer.topics.map(\.errorCode) == [0, KafkaError.leaderNotAvailable.rawValue])
         try await broker.stop()
