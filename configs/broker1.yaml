@@ -191,6 +191,8 @@ auto_create_topics: true
 auto_create_topics_per_second: 20
 
 # Partitions of a topic that is created without a number.
+# If they do not fit under the controllers' partitions_per_broker_max, no topic is created at its first
+# use, and producers may just wait. The broker's journal and martlet topic create say why.
 # default: 1 | 1 to 10000
 default_partitions: 1
 
