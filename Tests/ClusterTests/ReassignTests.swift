@@ -49,6 +49,32 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a topic that moves is described with the replicas that it keeps`() async throws
+        {
+            try await TestCluster.run("described", Self.four) { cluster in
+                try await cluster.create("orders", partitions: 1)
+                let before = try #require(try await cluster.partitionsInSync("orders").first)
+                let home = before.replicas.map(\.id)
+                let stranger = try #require((1...4).first { !home.contains($0) })
+                // So the move cannot end.
+                cluster.broker(stranger).send(SIGKILL)
+                let target = [home[0], home[1], stranger]
+                try await cluster.reassign("orders/0", to: target, waits: false)
+                try await eventually("a fourth copy is listed, and three are counted") {
+                    let shown = try await runCommand(
+                        Places.product("martlet-topic"),
+                        ["describe", "orders", "--bootstrap", cluster.bootstrap],
+                        in: cluster.directory
+                    ).output
+                    let words = shown.split(separator: " ")
+                    return words.contains { $0.split(separator: ",").count == 4 }
+                        && shown.contains("replicas     3\n")
+                }
+                try await cluster.startAll()
+                try await cluster.untilNothingMoves()
+            }
+        }
+
         @Test func `a broker that lost its disk is filled again, and its vote counts`()
             async throws
         {

@@ -203,9 +203,10 @@ struct Describe: ToolCommand {
                 }
                 return try Terminal.put(json: described)
             }
+            let copies = await client.replicationFactors(of: topics)
             for (place, topic) in topics.enumerated() {
                 if place > 0 { print() }
-                try await show(topic, sizes, client)
+                try await show(topic, copies: copies[topic.name] ?? 0, sizes, client)
                 if disks { Self.show(topic, directories) }
             }
         }
@@ -213,10 +214,10 @@ struct Describe: ToolCommand {
 
     private func show(
         _ topic: TopicDescription,
+        copies: Int16,
         _ sizes: [PartitionName: Int64],
         _ client: ClusterClient
     ) async throws {
-        let copies = topic.partitions.first?.replicas.count ?? 0
         print("topic        \(topic.name)\(topic.isInternal ? " (internal)" : "")")
         if topic.id != .zero { print("id           \(topic.id)") }
         print("partitions   \(topic.partitions.count)")
