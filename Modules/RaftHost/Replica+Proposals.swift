@@ -168,10 +168,12 @@ extension Replica {
     }
 
     /// Answers those whose entries have reached enough voters, and those for whom too few keep up.
-    func answerCopied() {
+    ///
+    /// - Parameter inSync: how many voters keep up, if the caller knows of some that answer but lag.
+    public func answerCopied(inSync: Int = .max) {
         while let first = copying.first, case .copied(let count) = first.acknowledgement {
             let isHeld = isHeld(first.index, by: count)
-            guard isHeld || answeringVoters < count else { return }
+            guard isHeld || min(inSync, answeringVoters) < count else { return }
             copying.removeFirst()
             tell(first.proposer, isHeld ? first.done : .uncopied)
         }

@@ -57,6 +57,8 @@ extension Partition {
         let voters = replica.configuration.voters
         guard recentCommits.showsLag || replica.answeringVoters < voters.count else { return }
         note(lagging: votersBehind(replica).filter { !keepsUp($0, replica) }, replica)
+        // Writes do not go on waiting for a copy that has dropped out.
+        replica.answerCopied(inSync: inSyncCount(replica))
     }
 
     /// The other voters that are not known to have all committed entries.

@@ -127,6 +127,24 @@ import Testing
         #expect(partition.highWatermark == 3)
     }
 
+    @Test func `a batch waits no longer for a copy that has dropped out`() throws {
+        partition.copiesMin = 3
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        let client = try manual.connect()
+        manual.receive(TestClient.frame(.produce, 9, request), on: client)
+        manual.settle()
+        leader.agree(followers[0], .appendResponse)
+        func look() throws -> [Int16] {
+            partition.lookAtFollowers()
+            manual.settle()
+            return try manual.produced(on: client).flatMap(\.responses)
+                .flatMap(\.partitionResponses).map(\.errorCode)
+        }
+        for _ in 0..<3 { #expect(try look().isEmpty) }
+        #expect(try look() == [KafkaError.notEnoughReplicasAfterAppend.rawValue])
+        #expect(leader.replica.answeringVoters == 3)
+    }
+
     @Test func `a batch that comes again before its commit waits for as many copies`() throws {
         partition.copiesMin = 3
 
