@@ -34,6 +34,9 @@ final class MemoryFile: OpenFile {
             let start = Int(clamping: position)
             if inode.isUnreadable(buffer.count, at: start) { throw DiskError(.read, path, EIO) }
             let count = inode.read(into: buffer, at: start)
+            if state.reads == state.wrongRead {
+                for place in 0..<count { buffer[place] = 0 }
+            }
             state.bytesRead += count
             return count
         }

@@ -90,6 +90,9 @@ extension MemoryFiles {
         change { $0.faults.append(fault) }
     }
 
+    /// Lets one read give zeros without an error, after `skip` others.
+    public func misread(skip: Int = 0) { change { $0.wrongRead = $0.reads + skip + 1 } }
+
     /// How many reads there were, failed ones too.
     public var readCount: Int { peek { $0.reads } }
 

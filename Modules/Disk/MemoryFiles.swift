@@ -22,6 +22,8 @@ public final class MemoryFiles: FileStore {
         var changes = 0
         var faults: [Fault] = []
         var reads = 0
+        /// The number of the read that gives zeros.
+        var wrongRead: Int?
         var betrayal: Betrayal?
         var lostWrites: [String] = []
         /// Files with a failed write of which no sync has told yet.
