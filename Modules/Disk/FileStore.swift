@@ -148,6 +148,10 @@ public protocol OpenFile: AnyObject, Sendable {
     ///
     /// That happens while the caller goes on. Nothing depends on it: the system may also ignore it.
     func readAhead(_ count: Int, at position: UInt64)
+    /// Lets the next read of a stretch ask the disk: the page cache keeps a wrong answer, too.
+    ///
+    /// What is not written out yet stays, and the system may keep more.
+    func forgetCached(_ count: Int, at position: UInt64)
     /// Writes the parts one after the other from a position on, all of them or an error.
     func write(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError)
     /// Writes the parts like ``write(_:at:)``, but past the page cache while memory is short.
@@ -179,6 +183,9 @@ public protocol OpenFile: AnyObject, Sendable {
 extension OpenFile {
     /// Does nothing: the default for files that cannot do it.
     public func readAhead(_ count: Int, at position: UInt64) {}
+
+    /// Does nothing: the default for files without a cache.
+    public func forgetCached(_ count: Int, at position: UInt64) {}
 
     /// Writes through the page cache: the default for files that cannot do more.
     public func writeBulk(

@@ -37,6 +37,9 @@ final class MemoryFile: OpenFile {
             if state.reads == state.wrongRead {
                 for place in 0..<count { buffer[place] = 0 }
             }
+            if let wrong = state.wrongInCache[path], wrong >= start, wrong - start < count {
+                buffer[wrong - start] ^= 1
+            }
             state.bytesRead += count
             return count
         }
@@ -44,6 +47,10 @@ final class MemoryFile: OpenFile {
 
     func readAhead(_ count: Int, at position: UInt64) {
         files.noteReadAhead("\(path) \(position)+\(count)")
+    }
+
+    func forgetCached(_ count: Int, at position: UInt64) {
+        try? files.withState { (state) throws(DiskError) -> Void in state.wrongInCache[path] = nil }
     }
 
     func write(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {

@@ -93,6 +93,11 @@ extension MemoryFiles {
     /// Lets one read give zeros without an error, after `skip` others.
     public func misread(skip: Int = 0) { change { $0.wrongRead = $0.reads + skip + 1 } }
 
+    /// Lets reads give a wrong byte until the page cache is told to forget it.
+    public func spoilCache(of path: String, at position: Int) {
+        change { $0.wrongInCache[path] = position }
+    }
+
     /// How many reads there were, failed ones too.
     public var readCount: Int { peek { $0.reads } }
 

@@ -24,6 +24,8 @@ public final class MemoryFiles: FileStore {
         var reads = 0
         /// The number of the read that gives zeros.
         var wrongRead: Int?
+        /// For some paths, the place of a byte that is wrong in the page cache alone.
+        var wrongInCache: [String: Int] = [:]
         var betrayal: Betrayal?
         var lostWrites: [String] = []
         /// Files with a failed write of which no sync has told yet.

@@ -61,6 +61,13 @@ final class RealFile: OpenFile {
         }
     }
 
+    func forgetCached(_ count: Int, at position: UInt64) {
+        // The kernel drops only whole pages, and large ones have up to 2 MiB.
+        let margin: off_t = 2 << 20
+        let start = max(0, off_t(clamping: position) - margin)
+        posix_fadvise(descriptor, start, off_t(count) + 2 * margin, Int32(POSIX_FADV_DONTNEED))
+    }
+
     func write(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
         var next = 0
         var position = position

@@ -147,6 +147,8 @@ private final class ReservedFile: OpenFile {
         try file.read(into: buffer, at: position)
     }
 
+    func forgetCached(_ count: Int, at position: UInt64) { file.forgetCached(count, at: position) }
+
     func write(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
         try loan.lend { () throws(DiskError) in try file.write(parts, at: position) }
     }

@@ -155,6 +155,8 @@ private final class StrictFile: OpenFile {
 
     func readAhead(_ count: Int, at position: UInt64) { file.readAhead(count, at: position) }
 
+    func forgetCached(_ count: Int, at position: UInt64) { file.forgetCached(count, at: position) }
+
     func write(_ parts: [UnsafeRawBufferPointer], at position: UInt64) throws(DiskError) {
         try store.check(.write, path)
         try file.write(parts, at: position)

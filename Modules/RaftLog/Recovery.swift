@@ -98,15 +98,12 @@ struct Recovery {
         let wal = try WALScanner.open("\(root)/wal", directory.id, files, syncs: true) { count in
             progress.note("opened \(count) files of the write-ahead log")
         }
-        var scanner = WALScanner(files: wal, id: directory.id, from: checkpoint.replayFrom)
-        var fold = LogFold(checkpoint, log: wal)
-        // The most that may have to be read; files before the checkpoint's are not.
-        let most = wal.reduce(0) { sum, file in
-            sum + (file.sequence >= checkpoint.replayFrom.file ? file.bytes : 0)
-        }
-        while let frame = try scanner.next() {
-            try fold.take(frame, path: scanner.files[frame.file].file.path)
-            progress.read(frame.header.bytes, of: most)
+        var (scanner, fold) = try scan(wal, after: checkpoint)
+        if scanner.hasTornEnd || !scanner.damage.isEmpty {
+            // Nothing is given up before the disk itself was asked once more.
+            for one in wal { one.file.forgetCached(Int(one.bytes), at: 0) }
+            progress.begin()
+            (scanner, fold) = try scan(wal, after: checkpoint)
         }
         guard let end = scanner.end else { preconditionFailure("the scan has not ended") }
         try fold.finish(end)
@@ -142,6 +139,23 @@ struct Recovery {
         }
         try conclude(&recovered, scanner, from: checkpoint.replayFrom, checkpointName)
         return recovered
+    }
+
+    /// Reads the write-ahead log to its end, and changes nothing.
+    private func scan(_ wal: [WALScanner.File], after checkpoint: Checkpoint) throws(RaftLogError)
+        -> (WALScanner, LogFold)
+    {
+        var scanner = WALScanner(files: wal, id: directory.id, from: checkpoint.replayFrom)
+        var fold = LogFold(checkpoint, log: wal)
+        // The most that may have to be read; files before the checkpoint's are not.
+        let most = wal.reduce(0) { sum, file in
+            sum + (file.sequence >= checkpoint.replayFrom.file ? file.bytes : 0)
+        }
+        while let frame = try scanner.next() {
+            try fold.take(frame, path: scanner.files[frame.file].file.path)
+            progress.read(frame.header.bytes, of: most)
+        }
+        return (scanner, fold)
     }
 
     /// Hands the old write-ahead log to the writer or, if it is damaged, replaces it by a

@@ -70,12 +70,16 @@ struct SegmentReader {
         guard !row.flags.contains(.lost) else { throw lost(row, in: span) }
         guard row.length > 0 else { return .empty }
         var buffer = ByteBufferAllocator().buffer(capacity: Int(row.length))
-        do throws(RaftLogError) {
-            try read(source, row.length, at: row.position, into: &buffer)
-        } catch { throw concerning(row, source, error) }
-        let crc = buffer.withUnsafeReadableBytes { Checksum.crc($0) }
-        guard crc == row.payloadCRC else { throw damaged("its payload's checksum is wrong") }
-        return try Self.payload(of: row, buffer, source.path)
+        for _ in 1...2 {
+            buffer.clear()
+            do throws(RaftLogError) {
+                try read(source, row.length, at: row.position, into: &buffer)
+            } catch { throw concerning(row, source, error) }
+            let crc = buffer.withUnsafeReadableBytes { Checksum.crc($0) }
+            if crc == row.payloadCRC { return try Self.payload(of: row, buffer, source.path) }
+            try? source.open().forgetCached(row.length, at: row.position)
+        }
+        throw damaged("its payload's checksum is wrong")
     }
 
     /// The payload of an entry that has no row in a segment yet.
@@ -256,6 +260,7 @@ struct SegmentReader {
         }
         let whole = Self.wholeBytes(of: buffer, chosen)
         if whole == 0 {
+            try? source.open().forgetCached(next.length, at: next.position)
             let reason = "its payload's checksum is wrong"
             throw .entryDamaged(DamagedEntry(next, path: source.path, reason: reason))
         }

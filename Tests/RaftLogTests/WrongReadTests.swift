@@ -34,4 +34,23 @@ import Testing
             #expect(try entryCount(started) == 3, "read \(skip)")
         }
     }
+
+    @Test func `a start asks the disk again before it gives up a frame`() throws {
+        let files = try crashed()
+        let last = Array(Payload(makeBatch(seed: 3)).copyBytes().suffix(30))
+        let path = try #require(files.paths.first { $0.hasSuffix("01.wal") })
+        let place = try #require(files.contents(of: path)?.firstRange(of: last))
+        files.spoilCache(of: path, at: place.lowerBound)
+        #expect(try entryCount(Harness(files)) == 3)
+    }
+
+    @Test func `a batch that is wrong in the page cache is read from the disk`() throws {
+        let harness = try Harness(crashed())
+        let whole = try harness.readBatches(from: 0, below: 3, maxBytes: 1000)
+        let path = try #require(harness.files.paths.first { $0.hasSuffix(".log") })
+        harness.files.spoilCache(of: path, at: 70)
+        #expect(try harness.readBatches(from: 0, below: 3, maxBytes: 1000) == whole)
+        harness.files.spoilCache(of: path, at: 70)
+        #expect(try entryCount(harness) == 3)
+    }
 }
