@@ -279,11 +279,13 @@ struct SegmentReader {
     }
 
     /// How many bytes from the beginning on are batches that verify.
-    private static func wholeBytes(of buffer: ByteBuffer, _ rows: [EntryRow]) -> Int {
+    static func wholeBytes(of buffer: ByteBuffer, _ rows: [EntryRow]) -> Int {
         buffer.withUnsafeReadableBytes { bytes in
             var end = 0
             for row in rows {
                 let start = Int(row.position - rows[0].position)
+                // Rows in between were lost for a moment: nothing verifies their batches.
+                guard start == end else { return end }
                 let part = UnsafeRawBufferPointer(rebasing: bytes[start..<start + Int(row.length)])
                 guard Checksum.crc(part) == row.payloadCRC else { return end }
                 end = start + Int(row.length)

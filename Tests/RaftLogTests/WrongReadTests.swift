@@ -1,5 +1,6 @@
 import Disk
 import Model
+import NIOCore
 import Raft
 import Testing
 
@@ -52,5 +53,14 @@ import Testing
         #expect(try harness.readBatches(from: 0, below: 3, maxBytes: 1000) == whole)
         harness.files.spoilCache(of: path, at: 70)
         #expect(try entryCount(harness) == 3)
+    }
+
+    @Test func `a fetch ends before a batch whose row it has not seen`() throws {
+        let harness = try Harness(crashed())
+        let bytes = try harness.readBatches(from: 0, below: 3, maxBytes: 1000)
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let reader = harness.directory.segments(store)
+        let rows = [try reader.row(at: 1), try reader.row(at: 3)]
+        #expect(SegmentReader.wholeBytes(of: ByteBuffer(bytes: bytes), rows) == rows[0].length)
     }
 }
