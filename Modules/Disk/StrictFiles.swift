@@ -6,6 +6,7 @@ import Synchronization
 /// A refused read is made once more. If it fails again, the work is over: this read and every later
 /// read or change fails with `ECANCELED`. So nothing is written on a wrong belief, even by code
 /// that passes over errors. The disk is left as if the process had been killed at that read.
+/// A lack of descriptors or memory counts as a refusal, also when a file is looked for or opened.
 ///
 /// Wrong bytes may pass, too. So bytes count only when two reads in a row have given them.
 ///
@@ -33,13 +34,16 @@ public final class StrictFiles: FileStore {
         throw DiskError(operation, path, ECANCELED)
     }
 
-    private func attempt(_ body: () throws(DiskError) -> Int) throws(DiskError) -> Int {
+    private func attempt<Value>(_ body: () throws(DiskError) -> Value) throws(DiskError) -> Value {
         do throws(DiskError) { return try body() } catch {
-            guard error.isUnreadable, isStrict.load(ordering: .relaxed) else { throw error }
+            guard error.isUnreadable || error.isShortage, isStrict.load(ordering: .relaxed) else {
+                throw error
+            }
         }
         do throws(DiskError) { return try body() } catch {
+            guard !error.isMissing else { throw error }
             refused.withLock { $0 = error }
-            throw DiskError(.read, error.path, ECANCELED)
+            throw DiskError(error.operation, error.path, ECANCELED)
         }
     }
 
@@ -67,7 +71,8 @@ public final class StrictFiles: FileStore {
     /// Opens a file.
     public func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any OpenFile {
         try check(.open, path)
-        let file = try files.open(path, mode)
+        let file = try attempt { () throws(DiskError) -> any OpenFile in try files.open(path, mode)
+        }
         return isStrict.load(ordering: .relaxed) ? StrictFile(file, self) : file
     }
 
@@ -78,7 +83,7 @@ public final class StrictFiles: FileStore {
 
     /// What lies under a path; fails when that cannot be told.
     public func kind(of path: String) throws(DiskError) -> FileKind? {
-        try files.kind(of: path)
+        try attempt { () throws(DiskError) -> FileKind? in try files.kind(of: path) }
     }
 
     /// How much room there is.

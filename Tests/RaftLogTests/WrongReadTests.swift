@@ -1,4 +1,5 @@
 import Disk
+import Glibc
 import Model
 import NIOCore
 import Raft
@@ -62,5 +63,15 @@ import Testing
         let reader = harness.directory.segments(store)
         let rows = [try reader.row(at: 1), try reader.row(at: 3)]
         #expect(SegmentReader.wholeBytes(of: ByteBuffer(bytes: bytes), rows) == rows[0].length)
+    }
+
+    @Test func `a shortage is tried again, and cannot be passed over if it lasts`() throws {
+        let files = Harness.newFiles()
+        let (path, strict) = ("\(Harness.root)/a", StrictFiles(files))
+        files.fail(.open, code: EMFILE)
+        let file = try strict.open(path, .create)
+        files.failRead(times: 2, code: ENOMEM)
+        _ = try? file.read(1, at: 0)
+        #expect(throws: DiskError(.read, path, ENOMEM)) { try strict.finish() }
     }
 }
