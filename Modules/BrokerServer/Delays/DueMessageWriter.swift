@@ -27,6 +27,8 @@ final class DueMessageWriter {
     /// The next batch is not read before this time; Unix milliseconds.
     private var notBefore: Int64 = 0
     private var failures = 0
+    /// Since when messages of an only copy have seemed damaged; Unix milliseconds.
+    private var damagedSince: [UInt64: Int64] = [:]
 
     /// The most messages of one batch.
     static let countMax = 2_000
@@ -36,6 +38,8 @@ final class DueMessageWriter {
     /// Between two batches, unless the first was full: so that few carry many messages.
     private static let gatheringMilliseconds: Int64 = 8
     private static let pauses: (first: Int64, last: Int64) = (50, 5_000)
+    /// So long a message must seem damaged before it is given up: wrong reads may pass.
+    private static let damageMilliseconds: Int64 = 60_000
 
     init(_ kind: HeldMessage.Kind, _ leader: DelayLeader) {
         self.kind = kind
@@ -133,6 +137,7 @@ final class DueMessageWriter {
     /// Ends the way of a batch; its messages wait again if they are still held.
     private func finish(_ ids: [UInt64], _ error: KafkaError) {
         underWay -= 1
+        if !damagedSince.isEmpty { for id in ids { damagedSince[id] = nil } }
         leader.release(ids)
         if error == .none { failures = 0 } else { pause(after: error) }
         plan()
@@ -152,14 +157,23 @@ final class DueMessageWriter {
         guard let first = unread.first else { return }
         // With one copy nobody can repair it.
         let isOnlyCopy = leader.partition.replica?.isOnlyCopy == true
-        let lost = unread.filter {
-            guard isOnlyCopy, case .entryDamaged(let entry) = $0.error else { return false }
-            return !entry.mayBeWhole
-        }.map(\.id)
+        let now = service.now()
+        var lost: [UInt64] = []
+        for (id, error) in unread {
+            let since = damagedSince.removeValue(forKey: id) ?? now
+            guard isOnlyCopy, case .entryDamaged(let entry) = error, !entry.mayBeWhole else {
+                continue
+            }
+            if now - since < Self.damageMilliseconds {
+                damagedSince[id] = since
+            } else {
+                lost.append(id)
+            }
+        }
         service.tellOfUnread(unread.count, lost: lost.count, in: leader.partition, first.error)
-        let (ids, later) = (unread.map(\.id), service.now() + 1_000)
+        let (ids, later) = (unread.map(\.id), now + 1_000)
         guard !lost.isEmpty else { return leader.release(ids, notBefore: later) }
-        leader.partition.propose(lost.map { .remove(id: $0) }) { [weak self] error in
+        leader.partition.propose(lost.map { .remove(id: $0) }) { [weak self, lost] error in
             if error == .none { self?.service.metrics.lost.add(lost.count) }
             self?.leader.release(ids, notBefore: later)
         }

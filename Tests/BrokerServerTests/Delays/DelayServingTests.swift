@@ -237,7 +237,9 @@ import Testing
         #expect(try await list(client).messages.map(\.isUnreadable) == [true, false])
         try await skipTime(at: broker)
         #expect(try await read(1, client).map(\.value) == ["whole"])
-        #expect(try await list(client).delayedCount == 0)
+        #expect(try await list(client).delayedCount == 1, "the read may only have gone wrong")
+        try await skipTime(at: broker)
+        try await eventually { try await list(client).delayedCount == 0 }
         #expect(broker.log.texts.contains { $0.contains("1 of them are lost") })
         try await broker.stop()
     }
