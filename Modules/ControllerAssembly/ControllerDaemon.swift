@@ -173,7 +173,7 @@ public final class ControllerDaemon: Sendable {
             }
             status.look(atWrite: manager.directory.runningWrite)
             status.look(
-                atRead: manager.directory.runningBackgroundJob,
+                atRead: manager.directory.runningRead,
                 isFailing: manager.replica(.metadata)?.failsToRead == true
             )
             status.update(manager.diskState)

@@ -73,8 +73,7 @@ final class ControllerStatus: Sendable {
             state.reader.look(at: [job])
             return state.reader.isStuck
         }
-        // That thread also writes checkpoints, so hanging writes hold it up, too.
-        store.failsToRead = isFailing || (isStuck && !store.hasHangingWrites)
+        store.failsToRead = isFailing || isStuck
     }
 
     /// The state of the cluster, as far as this controller knows it.

@@ -46,6 +46,8 @@ public final class LogDirectory: Sendable {
     public let shards: ShardMap
     /// One for each event loop.
     let tails: [TailCache]
+    /// How many reads for clients and other replicas run now.
+    let runningReadCount = Atomic<Int>(0)
 
     private init(
         _ directory: DataDirectory,
@@ -373,8 +375,11 @@ extension LogDirectory {
         guard let store = writer.store(of: group) else {
             return completion(.failure(.unknownGroup(group)))
         }
+        let count = executor == nil ? 1 : 0
         let executor = executor ?? writer.reader(of: group)
         let work = { @Sendable [self] in
+            runningReadCount.wrappingAdd(count, ordering: .relaxed)
+            defer { runningReadCount.wrappingSubtract(count, ordering: .relaxed) }
             read(store, on: executor, body, completion: completion)
         }
         if store.view.withLock({ isEnough($0) }) { return executor.run(work) }

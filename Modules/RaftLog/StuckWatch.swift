@@ -1,4 +1,5 @@
 import Disk
+import Synchronization
 
 /// Notices that a thread of a disk stays in one job; a long queue that moves does not count.
 ///
@@ -29,8 +30,11 @@ extension LogDirectory {
     /// The job of the thread that writes the write-ahead log.
     public var runningWrite: UInt64? { writer.executor.runningJob }
 
-    /// The job of the thread that does what can wait; in a controller it also reads.
-    public var runningBackgroundJob: UInt64? { writer.background.runningJob }
+    /// Whether a read for a client or another replica runs now.
+    var isReading: Bool { runningReadCount.load(ordering: .relaxed) > 0 }
+
+    /// The job of a controller's reader; nil while that thread does other work, as a checkpoint.
+    public var runningRead: UInt64? { isReading ? writer.background.runningJob : nil }
 
     /// The job of each thread that reads for clients and other replicas.
     public var runningReads: [UInt64?] { writer.readers.map { $0.runningJob } }

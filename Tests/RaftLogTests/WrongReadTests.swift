@@ -74,4 +74,16 @@ import Testing
         _ = try? file.read(1, at: 0)
         #expect(throws: DiskError(.read, path, ENOMEM)) { try strict.finish() }
     }
+
+    @Test func `other work of the reader's thread does not count as a read`() throws {
+        let harness = try Harness(crashed())
+        let directory = harness.directory
+        let (inRead, inOther) = (Box<Bool>(), Box<Bool>())
+        directory.readEntries(1001, from: 1, to: 2, maxBytes: 1) { _ in
+            inRead.set(directory.isReading)
+        }
+        harness.reader.run { inOther.set(directory.isReading) }
+        harness.run()
+        #expect(inRead.value == true && inOther.value == false)
+    }
 }
