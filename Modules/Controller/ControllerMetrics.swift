@@ -11,6 +11,7 @@ public struct ControllerMetrics: Sendable {
     let underReplicated: GaugeMetric
     let withoutLeader: GaugeMetric
     let hangingWrites: GaugeMetric
+    let hangingReads: GaugeMetric
     let reconcilerPending: GaugeMetric
     let pushes: CounterMetric
     let pushesFailed: CounterMetric
@@ -25,6 +26,7 @@ public struct ControllerMetrics: Sendable {
         underReplicated = registry.gauge(.partitionsUnderReplicated)
         withoutLeader = registry.gauge(.partitionsWithoutLeader)
         hangingWrites = registry.gauge(.troubles, ["kind": "hanging_writes"])
+        hangingReads = registry.gauge(.troubles, ["kind": "hanging_reads"])
         reconcilerPending = registry.gauge(.reconcilerPending)
         pushes = registry.counter(.metadataPushes, ["result": "ok"])
         pushesFailed = registry.counter(.metadataPushes, ["result": "error"])
@@ -40,10 +42,11 @@ public struct ControllerMetrics: Sendable {
     }
 
     /// Updates the numbers of partitions in the cluster that lack a leader or copies, and whether
-    /// the writes of this controller hang.
-    public func show(_ health: ClusterHealth) {
+    /// this controller can write and read.
+    public func show(_ health: ClusterHealth, failsToRead: Bool = false) {
         underReplicated.set(health.underReplicated)
         withoutLeader.set(health.withoutLeader)
         hangingWrites.set(health.hasHangingDisk ? 1 : 0)
+        hangingReads.set(failsToRead ? 1 : 0)
     }
 }

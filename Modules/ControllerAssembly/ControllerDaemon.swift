@@ -176,6 +176,9 @@ public final class ControllerDaemon: Sendable {
                 atRead: manager.directory.runningRead,
                 isFailing: manager.replica(.metadata)?.failsToRead == true
             )
+            if status.hasHangingRead {
+                manager.leaveHangingReads(in: manager.directory.directoryID)
+            }
             status.update(manager.diskState)
             probeController()
         }

@@ -56,7 +56,7 @@ final class ControllerStatus: Sendable {
             case .full: .full
             }
         store.setDisk(disk)
-        metrics.show(health)
+        metrics.show(health, failsToRead: store.failsToRead)
     }
 
     /// Takes note of the job that the log's writer runs; once a second.
@@ -75,6 +75,9 @@ final class ControllerStatus: Sendable {
         }
         store.failsToRead = isFailing || isStuck
     }
+
+    /// Whether one read had been running for ten seconds at the last look.
+    var hasHangingRead: Bool { state.withLock { $0.reader.isStuck } }
 
     /// The state of the cluster, as far as this controller knows it.
     private var health: ClusterHealth {

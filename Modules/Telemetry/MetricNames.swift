@@ -365,7 +365,7 @@ extension MetricName {
         delayed_messages and connections lack room; compaction fails; damaged_data; \
         missing_directory; older_controllers; hanging_reads; hanging_writes; lost_state; \
         lost_records; stalled_copy; other_members; internal_topic; a certificate has expired. \
-        Controllers have only hanging_writes.
+        Controllers have only hanging_writes and hanging_reads, which includes reads that fail.
         """
     )
     /// Consumer groups coordinated here.

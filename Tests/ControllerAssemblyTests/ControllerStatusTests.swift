@@ -46,8 +46,8 @@ import Testing
         }
         #expect(isTold(after: 1, at: nil, isFailing: true))
         #expect(!isTold(after: 10, at: 1), "it is only slow")
-        #expect(isTold(after: 1, at: 1))
-        #expect(!isTold(after: 1, at: nil))
+        #expect(isTold(after: 1, at: 1) && status.hasHangingRead)
+        #expect(!isTold(after: 1, at: nil) && !status.hasHangingRead)
     }
 
     @Test func `a controller is healthy when it has started, is a member and knows a leader`() {
