@@ -86,7 +86,8 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     ///
     /// A write or a sync without memory does not count: it may have lost bytes.
     public var isShortage: Bool {
-        code == EMFILE || code == ENFILE || (code == ENOMEM && !isOfWriting)
+        code == EMFILE || code == ENFILE
+            || (code == ENOMEM && (!isOfWriting || operation == .rename))
     }
 
     /// Whether the user may not enter a directory on the way to the path.

@@ -12,6 +12,8 @@ final class KernelCalls: Sendable {
     typealias Allocate = @Sendable (Int32, off_t, off_t) -> Int32
     typealias Truncate = @Sendable (Int32, off_t) -> Int32
     typealias Sync = @Sendable (Int32) -> Int32
+    typealias Rename = @Sendable (String, String) -> Int32
+    typealias Unlink = @Sendable (String) -> Int32
 
     /// What the kernel does.
     static let real = KernelCalls()
@@ -28,6 +30,8 @@ final class KernelCalls: Sendable {
     /// Whether processes wait for memory.
     let isMemoryShort: @Sendable () -> Bool
     let syncfs: Sync
+    let rename: Rename
+    let unlink: Unlink
 
     init(
         open: @escaping Open = { Glibc.open($0, $1, $2) },
@@ -39,7 +43,9 @@ final class KernelCalls: Sendable {
         fdatasync: @escaping Sync = { Glibc.fdatasync($0) },
         fsync: @escaping Sync = { Glibc.fsync($0) },
         isMemoryShort: @escaping @Sendable () -> Bool = { MemoryPressure.shared.isHigh },
-        syncfs: @escaping Sync = { WholeSync.run($0) }
+        syncfs: @escaping Sync = { WholeSync.run($0) },
+        rename: @escaping Rename = { Glibc.rename($0, $1) },
+        unlink: @escaping Unlink = { Glibc.unlink($0) }
     ) {
         self.open = open
         self.pread = pread
@@ -51,6 +57,8 @@ final class KernelCalls: Sendable {
         self.fsync = fsync
         self.isMemoryShort = isMemoryShort
         self.syncfs = syncfs
+        self.rename = rename
+        self.unlink = unlink
     }
 
     /// Makes a call again for as long as a signal interrupts it.

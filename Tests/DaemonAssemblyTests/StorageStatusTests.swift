@@ -10,6 +10,7 @@ import Testing
     func `a daemon is started again after a shortage`(code: Int32) {
         let error = DiskError(.open, "/data", code)
         #expect(ExitStatus.ofStorage(error) == .failure)
+        #expect(ExitStatus.ofStorage(DiskError(.rename, "/data", code)) == .failure)
         #expect(ExitStatus.ofStorage(RaftLogError.disk(error)) == .failure)
     }
 

@@ -44,7 +44,9 @@ final class UnwillingKernel: Sendable {
             fdatasync: { self.interrupts() ? -1 : Glibc.fdatasync($0) },
             fsync: { self.interrupts() ? -1 : Glibc.fsync($0) },
             isMemoryShort: { self.callCount % 3 > 0 },
-            syncfs: { self.interrupts() ? -1 : Glibc.fsync($0) }
+            syncfs: { self.interrupts() ? -1 : Glibc.fsync($0) },
+            rename: { self.interrupts() ? -1 : Glibc.rename($0, $1) },
+            unlink: { self.interrupts() ? -1 : Glibc.unlink($0) }
         )
     }
 }
