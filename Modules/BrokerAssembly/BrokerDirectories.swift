@@ -73,6 +73,9 @@ extension BrokerDaemon {
                 RealFiles()
             )
         } catch {
+            if case FurtherDirectories.Failure.shortage(let reason) = error {
+                throw DaemonFailure(status: .failure, reason: reason)
+            }
             throw DaemonFailure(status: .config, reason: "\(error)")
         }
         directories.add(found.missing)
@@ -88,6 +91,7 @@ extension BrokerDaemon {
                 directories.add(try opened(disk, log))
                 logs += more
             } catch {
+                if error.isShortage { throw DaemonFailure(status: .failure, reason: "\(error)") }
                 guard let id = place.id, !error.isSettingsError else {
                     let reason = "cannot open the data directory \(place.path): \(error)"
                     throw DaemonFailure(status: .config, reason: reason)
@@ -129,6 +133,10 @@ extension BrokerDaemon {
             cluster: state.clusterID,
             options: logOptions
         ) { [self] error in
+            guard !error.isShortage else {
+                common.control.fail(.failure, reason: "the log cannot be written: \(error)")
+                return
+            }
             failedDirectories.withLock { $0.append(path) }
             common.control.fail(.failure, reason: Self.failure(of: path, error))
             Task { try? await state.failed(path) }
@@ -167,6 +175,11 @@ extension BrokerDaemon {
         _ state: BrokerStateFile
     ) async -> any Error {
         guard let unreadable = error as? UnreadableDirectory else { return error }
+        // Both mean a shortage, which says nothing about the directory.
+        if case .shortage = unreadable.reason as? RaftHostError { return unreadable.reason }
+        if (unreadable.reason as? DaemonFailure)?.status == ExitStatus.failure {
+            return unreadable.reason
+        }
         let directory = directories.further.first { $0.log.directoryID == unreadable.id }
         guard let path = directory?.disk.path else {
             guard case .readRefused(let reason) = unreadable.reason as? RaftHostError else {

@@ -10,13 +10,15 @@ public enum RaftHostError: Error, Equatable, CustomStringConvertible {
     case storage(String)
     /// The disk has refused a read at a start: the operator has to decide.
     case readRefused(String)
+    /// Descriptors or memory were lacking at a start; the next one may work.
+    case shortage(String)
 
     /// A sentence for the log.
     public var description: String {
         switch self {
         case .alreadyRunning: "Raft group already running"
         case .notRunning: "not running"
-        case .storage(let reason), .readRefused(let reason): reason
+        case .storage(let reason), .readRefused(let reason), .shortage(let reason): reason
         }
     }
 }

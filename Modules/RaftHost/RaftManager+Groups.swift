@@ -12,7 +12,7 @@ extension RaftManager {
     ///
     /// - Parameter progress: called for every hundredth entry that is read. One log alone can take
     ///   longer than systemd waits without news.
-    /// - Throws: `alreadyRunning`, `readRefused`, or `storage` if the disk fails otherwise.
+    /// - Throws: `alreadyRunning`, `readRefused`, `shortage`, or else `storage` if the disk fails.
     public func recover(
         _ log: GroupLog,
         stateMachine: any StateMachine,
@@ -40,6 +40,7 @@ extension RaftManager {
             // A process may have ended before it had done this.
             forgetRecords(of: replica)
         } catch {
+            if error.isShortage { throw .shortage("\(error)") }
             if case .readRefused = error { throw .readRefused("\(error)") }
             guard case .damaged(let path, let reason) = error else { throw .storage("\(error)") }
             runSilent(log, stateMachine, "\(path): \(reason)")

@@ -130,6 +130,12 @@ extension RaftLogError {
         }
     }
 
+    /// Whether the system had no descriptor or no memory left: nothing is wrong with the disk.
+    public var isShortage: Bool {
+        guard case .disk(let failure) = self else { return false }
+        return failure.isShortage
+    }
+
     /// Whether a file is not as it was written.
     var isDamage: Bool {
         switch self {

@@ -44,10 +44,13 @@ public struct FurtherDirectories: Equatable, Sendable {
         case unusable(path: String, reason: String)
         /// The first data directory is not there, although `other` is one.
         case firstMissing(path: String, other: String, reason: String)
+        /// Descriptors or memory were lacking; the next start may work.
+        case shortage(String)
 
         /// A sentence for the log.
         public var description: String {
             switch self {
+            case .shortage(let reason): reason
             case .same(let one, let other):
                 """
                 \(one) and \(other) hold the same data directory, or copies of one: \
@@ -100,6 +103,7 @@ public struct FurtherDirectories: Equatable, Sendable {
             do throws(RaftLogError) {
                 id = try LogDirectory.id(at: path, files)
             } catch {
+                if error.isShortage { throw .shortage("\(error)") }
                 reasons[path] = "\(error)"
                 continue
             }

@@ -1,4 +1,5 @@
 import Disk
+import Glibc
 import InterBrokerProtocol
 import Model
 import RaftLog
@@ -51,6 +52,13 @@ import Testing
         let again = try look(["/b", "/a/martlet"], known: opened)
         #expect(again.places.map(\.id) == opened.reversed().map(\.id))
         #expect(again.known(Array(opened.reversed())) == opened.reversed())
+    }
+
+    @Test func `a shortage does not make a directory count as missing`() async throws {
+        let there = try await make("/a")
+        files.failRead(times: 2, code: ENOMEM)
+        #expect(throws: FurtherDirectories.Failure.self) { try look(["/a"], known: [there]) }
+        #expect(try look(["/a"], known: [there]).missing.isEmpty)
     }
 
     @Test func `a disk that has failed is known to work again`() async throws {
