@@ -306,6 +306,10 @@ final class Scrubber {
             replica.readFailed(error)
         case .mended(let entry):
             manager.metrics.scrubMended.add()
+            // An only copy may have taken wrong reads for damage.
+            if replica.repairs.told[entry.index]?.last == entry.last {
+                replica.repairs.told[entry.index] = nil
+            }
             text = "entry \(entry.index) in \(entry.path) is whole again: \(entry.reason)"
             LogLines.entryMended(replica, entry, manager.logger)
         }

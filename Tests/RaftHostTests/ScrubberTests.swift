@@ -180,4 +180,15 @@ import Testing
         #expect(cluster.run { manager.scrubProgress(of: 1002)?.isUnderWay == false })
         #expect(manager.scrubProgress(of: 1001) == nil)
     }
+
+    @Test func `an only copy is whole again when its entry is found to be right`() throws {
+        let cluster = try cluster(hosts: 1)
+        let host = cluster.hosts[0]
+        let path = try path(host)
+        host.files.flipBit(of: path, at: 5000 * 8)
+        host.manager?.startScrubbing(every: .seconds(10))
+        #expect(cluster.run(ticks: 300) { cluster.replica(host)?.lacksEntries == true })
+        host.files.flipBit(of: path, at: 5000 * 8)
+        #expect(cluster.run(ticks: 600) { cluster.replica(host)?.lacksEntries == false })
+    }
 }
