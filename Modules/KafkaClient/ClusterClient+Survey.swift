@@ -204,6 +204,7 @@ extension ClusterClient {
         }
         condition.lacksControllers = response.lacksControllers
         condition.hasHangingWrites = response.hasHangingWrites
+        if response.authorization != 0 { condition.checksRights = response.authorization == 2 }
         condition.release = response.release.isEmpty ? nil : response.release
         condition.isPartial = response.isPartial
         condition.brokersWithoutListener = response.brokersWithoutListener

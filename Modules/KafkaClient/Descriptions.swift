@@ -35,6 +35,8 @@ public struct BrokerCondition: Equatable, Sendable {
     public var lacksControllers = false
     /// Whether a write to one of its disks hangs.
     public var hasHangingWrites = false
+    /// Whether its clients need rights; nil if it does not tell.
+    public var checksRights: Bool?
     /// The release that it runs; nil if it does not tell.
     public var release: String?
     /// Whether it hides how it is, or some topics, because the client has no right to see them.

@@ -73,8 +73,11 @@ enum DescribeClusterHandler {
         _ broker: Broker,
         _ request: KafkaRequest
     ) {
-        // This tag would be in every answer, and some clients cannot skip tags.
-        if request.connection.softwareName == "martlet" { response.release = Release.version }
+        // These tags would be in every answer, and some clients cannot skip tags.
+        if request.connection.softwareName == "martlet" {
+            response.release = Release.version
+            response.authorization = broker.options.superUsers == nil ? 1 : 2
+        }
         response.diskState = broker.health.disk.rawValue
         response.damagedCopies = Int32(clamping: broker.health.damaged)
         response.crowdedDirectories = broker.health.crowdedDirectories

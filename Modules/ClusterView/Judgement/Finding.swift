@@ -21,8 +21,10 @@ public struct Finding: Encodable, Equatable, Sendable {
 
     /// All that is wrong, the worst first.
     public static func all(_ report: ClusterReport) -> [Finding] {
-        controllers(report) + brokersAway(report) + leaderless(report) + withoutRoom(report)
-            + disks(report) + troubles(report) + behind(report) + transactions(report)
+        let worst: [Finding] =
+            controllers(report) + brokersAway(report) + leaderless(report) + withoutRoom(report)
+            + uncheckedRights(report)
+        return worst + disks(report) + troubles(report) + behind(report) + transactions(report)
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
     }
 
@@ -54,6 +56,27 @@ public struct Finding: Encodable, Equatable, Sendable {
             }
         }
         return first + rest
+    }
+
+    /// Brokers that let everybody do everything, while others do not.
+    ///
+    /// The cluster stays healthy: operators wait for that while they switch rights on.
+    private static func uncheckedRights(_ report: ClusterReport) -> [Finding] {
+        let brokers = report.cluster.brokers
+        let unchecked: [Int32] = brokers.filter { $0.condition?.checksRights == false }.map(\.id)
+        guard !unchecked.isEmpty, brokers.contains(where: { $0.condition?.checksRights == true })
+        else { return [] }
+        let finding = Finding(
+            what: """
+                Rights are not checked on broker \(Words.list(unchecked)), unlike on the others: \
+                clients there may do everything, even change users and rights.
+                """,
+            advice: """
+                Set authorization and super_users there as on the others, and restart brokerd. \
+                martlet audit shows what was changed meanwhile.
+                """
+        )
+        return [finding]
     }
 
     /// What daemons say in their own words.

@@ -115,6 +115,8 @@ public struct DescribeClusterResponse: KafkaMessage {
     public var hasHangingWrites: Bool = false
     /// `release`, in all versions.
     public var release: String = ""
+    /// `authorization`, in all versions.
+    public var authorization: Int8 = 0
 
     /// All fields at their defaults.
     public init() {}
@@ -179,6 +181,9 @@ public struct DescribeClusterResponse: KafkaMessage {
                 case 10023:
                     release = try field.reader.readString(flexible: flexible)
                     try field.reader.expectEnd()
+                case 10024:
+                    authorization = try field.reader.readInteger(as: Int8.self)
+                    try field.reader.expectEnd()
                 default: break
                 }
             }
@@ -200,7 +205,7 @@ public struct DescribeClusterResponse: KafkaMessage {
         writer.writeInteger(clusterAuthorizedOperations)
         if flexible {
             // A tag whose value is the default is not written: old clients mis-skip tags.
-            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1) + (troubles == [] ? 0 : 1) + (lacksControllers == false ? 0 : 1) + (hasHangingWrites == false ? 0 : 1) + (release == "" ? 0 : 1)
+            let count: UInt32 = (diskState == 0 ? 0 : 1) + (damagedCopies == 0 ? 0 : 1) + (releasedBrokers == [] ? 0 : 1) + (crowdedDirectories == [] ? 0 : 1) + (missingDirectories == [] ? 0 : 1) + (hangingTransactions == [] ? 0 : 1) + (isPartial == false ? 0 : 1) + (brokersWithoutListener == [] ? 0 : 1) + (daemons == [] ? 0 : 1) + (waitingDeadLetters == [] ? 0 : 1) + (troubles == [] ? 0 : 1) + (lacksControllers == false ? 0 : 1) + (hasHangingWrites == false ? 0 : 1) + (release == "" ? 0 : 1) + (authorization == 0 ? 0 : 1)
             writer.writeUnsignedVarint(count)
             if diskState != 0 {
                 writer.writeTaggedField(10000) {
@@ -284,6 +289,12 @@ public struct DescribeClusterResponse: KafkaMessage {
                 writer.writeTaggedField(10023) {
                     (body: inout KafkaWriter) in
                     body.writeString(release, flexible: flexible)
+                }
+            }
+            if authorization != 0 {
+                writer.writeTaggedField(10024) {
+                    (body: inout KafkaWriter) in
+                    body.writeInteger(authorization)
                 }
             }
         }

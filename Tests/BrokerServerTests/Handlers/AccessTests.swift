@@ -57,6 +57,23 @@ import Testing
         return answer.topics
     }
 
+    @Test(arguments: [false, true])
+    func `only our own tools are told whether rights are checked`(isChecked: Bool) async throws {
+        let superUsers: [Principal]? = isChecked ? [Principal.anonymous] : nil
+        let broker = try await TestBroker.start(change: { $0.superUsers = superUsers })
+        let cases: [(String, Int8)] = [("martlet", isChecked ? 2 : 1), ("librdkafka", 0)]
+        for (name, expected) in cases {
+            let client = try await broker.client()
+            var hello = ApiVersionsRequest()
+            (hello.clientSoftwareName, hello.clientSoftwareVersion) = (name, "1")
+            _ = try await client.call(.apiVersions, 3, hello, ApiVersionsResponse.self)
+            let ask = DescribeClusterRequest()
+            let told = try await client.call(.describeCluster, 0, ask, DescribeClusterResponse.self)
+            #expect(told.authorization == expected)
+        }
+        try await broker.stop()
+    }
+
     @Test func `topics that a client may not see are left out, refused by name, and have no id`()
         async throws
     {
