@@ -56,6 +56,8 @@ public final class MetadataStore: Sendable {
         var hasHangingWrites = false
         var failsToRead = false
         var configured: [InterBrokerTarget] = []
+        /// Where the controllers were when this replica began.
+        var initial: [InterBrokerTarget] = []
         /// The controllers that other members have named.
         var learned: [ControllerPlace] = []
         /// By controller: how many of its addresses were given out to be tried.
@@ -67,7 +69,19 @@ public final class MetadataStore: Sendable {
         var furtherTargets: [InterBrokerTarget] {
             let places = learned.filter { !RemovalWatch.isGone($0.node, metadata) }
             let targets = places.map { InterBrokerTarget(id: $0.node.owner, address: $0.address) }
-            return configured + targets
+            return configured + initial.filter { !hasMoved($0) } + targets
+        }
+
+        /// Whether a controller has left the address that it had when this replica began.
+        ///
+        /// Until this replica votes, its metadata may be older than that address.
+        func hasMoved(_ target: InterBrokerTarget) -> Bool {
+            let all = metadata.controllerReplicas
+            guard all.contains(where: { $0.node == node && $0.state == .voting }) else {
+                return false
+            }
+            let replicas = all.filter { $0.id.rawValue == target.id }
+            return !replicas.isEmpty && !replicas.contains { $0.address == target.address }
         }
 
         /// Drops the oldest quarter of the commands when there are too many.
@@ -147,8 +161,14 @@ public final class MetadataStore: Sendable {
     func setMembers(_ members: ConfState) { state.withLock { $0.members = members } }
 
     /// Sets the addresses from the settings, for controllers that the metadata do not contain yet.
-    public func setConfigured(_ controllers: [InterBrokerTarget]) {
-        state.withLock { $0.configured = controllers }
+    ///
+    /// - Parameter initial: where they were when this replica began; used until they have moved.
+    public func setConfigured(_ controllers: [InterBrokerTarget], initial: [InterBrokerTarget] = [])
+    {
+        state.withLock { state in
+            state.configured = controllers
+            state.initial = initial
+        }
     }
 
     /// Adds a controller that another member has named; it counts until it is removed.
@@ -232,8 +252,9 @@ public final class MetadataStore: Sendable {
             }
             // Before the first controllers are committed, the members come from Raft and the
             // settings.
+            let targets = state.configured + state.initial
             return state.members.voters.compactMap { node in
-                state.configured.first { $0.id == node.owner }.map {
+                targets.first { $0.id == node.owner }.map {
                     ControllerPlace(node: node, address: $0.address)
                 }
             }

@@ -78,7 +78,7 @@ extension ControllerDaemon {
         let parts = try recovered.get()
         try parts.raft.directory.adopt(cluster)
         let identity = GroupIdentity.metadata(node, members: members)
-        store.setConfigured(configured(and: identity))
+        setAddresses(from: identity)
         let started = parts.raft.manager.eventLoop.flatSubmit { () -> EventLoopFuture<Void> in
             let promise = parts.raft.manager.eventLoop.makePromise(of: Void.self)
             parts.raft.manager.value.startRaftGroup(
@@ -95,13 +95,12 @@ extension ControllerDaemon {
         status.isWaiting = false
     }
 
-    /// Where to look for controllers: as the settings say, then as this replica was told.
-    func configured(and identity: GroupIdentity?) -> [InterBrokerTarget] {
+    /// Sets where to look for controllers: as the settings say, then as this replica was told.
+    func setAddresses(from identity: GroupIdentity?) {
         let told = identity?.members.map {
             InterBrokerTarget(id: $0.node.owner, address: $0.address)
         }
-        let controllers = common.controllers
-        return controllers + (told ?? []).filter { !controllers.contains($0) }
+        store.setConfigured(common.controllers, initial: told ?? [])
     }
 
     /// The only voter need not wait for an election timeout.

@@ -89,7 +89,7 @@ public final class ControllerDaemon: Sendable {
         let transport = connect(manager)
         let controller = makeController(manager, machine, transport)
         let log = logs.first { $0.identity.group == .metadata }
-        store.setConfigured(configured(and: log?.identity))
+        setAddresses(from: log?.identity)
         if let log {
             if let cluster = directory.cluster { store.setClusterID(cluster) }
             do {
