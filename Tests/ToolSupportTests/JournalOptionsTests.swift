@@ -25,4 +25,10 @@ import Testing
         #expect(JournalSource.milliseconds(text, now: 0) == 1_781_000_000_000)
         #expect(JournalSource.milliseconds("@\(Int64.max)", now: 0) == nil)
     }
+
+    @Test func `ssh gives up a machine that does not answer`() {
+        let options: [String] = Array(JournalSource.ssh("b2", since: "-1d").prefix { $0 != "b2" })
+        #expect(options.contains("-oConnectTimeout=10"))
+        #expect(options.contains("-oServerAliveInterval=10"))
+    }
 }

@@ -28,9 +28,7 @@ public enum JournalSource: CustomStringConvertible {
         case .local(let since): try run(Self.journalctl(since) + ["--merge"], take)
         case .directory(let path, let since):
             try run(Self.journalctl(since) + ["--directory=\(path)"], take)
-        case .host(let host, let since):
-            // The other side's shell reads it once more.
-            try run(["ssh", host, Self.quoted(Self.journalctl(since))], take)
+        case .host(let host, let since): try run(Self.ssh(host, since: since), take)
         case .file(let path):
             let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else {
@@ -65,6 +63,12 @@ public enum JournalSource: CustomStringConvertible {
             return nil
         }
         return text.contains("-") || time > secondsMax ? time : time * 1_000
+    }
+
+    /// By itself, ssh waits two minutes for a machine that is off, and for ever for one that hangs.
+    static func ssh(_ host: String, since: String) -> [String] {
+        // The other side's shell reads the command once more.
+        ["ssh", "-oConnectTimeout=10", "-oServerAliveInterval=10", host, quoted(journalctl(since))]
     }
 
     private static func journalctl(_ since: String) -> [String] {
