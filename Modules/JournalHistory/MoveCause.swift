@@ -16,6 +16,8 @@ struct MoveCause {
     private static let skew: Int64 = 1_000_000
     /// How much later an isolated leader may step down than the next one begins; 15 s.
     private static let lookAhead: Int64 = 15_000_000
+    /// How long after a leader is back its end may still cause an election; 15 s.
+    private static let electionTimeMax: Int64 = 15_000_000
     /// How old a leader's last entry may be to stand for its end; 5 s.
     private static let lastEntryAgeMax: Int64 = 5_000_000
 
@@ -258,7 +260,13 @@ struct MoveCause {
     /// The entries of the earlier leader and of its service manager around the change.
     private func former(_ from: LeaderHistory.Leader) -> [JournalEntry] {
         let start = max(from.entry.time, to.entry.time - Self.lookBack)
-        return nodes.entries(of: from.node, start...max(start, to.entry.time + Self.lookAhead))
+        let all = nodes.entries(of: from.node, start...max(start, to.entry.time + Self.lookAhead))
+        guard from.term == 0 else { return all }
+        // Without the start of its term, the end of an earlier process could pass for the reason.
+        let restart = all.lastIndex {
+            $0.isEvent(.daemonReady) && $0.time < to.entry.time - Self.electionTimeMax
+        }
+        return Array(all.dropFirst(restart ?? 0))
     }
 
     /// The entry with which the earlier leader ended its term.

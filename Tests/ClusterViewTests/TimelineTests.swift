@@ -93,6 +93,18 @@ import Testing
         }
     }
 
+    @Test func `a restart that is long over is not the reason for an election`() {
+        func cause(_ reason: String, restartAt time: Int64) -> String? {
+            let stop = event("broker 1", .daemonStopping, at: time)
+            let ready = event("broker 1", .daemonReady, at: time + 2, run: 2)
+            let elected = event("broker 2", .leaderElected, at: 500, reason: reason)
+            return lines([1: [stop, ready], 2: [elected]]).compactMap(\.cause).first
+        }
+        #expect(cause("leader-silent", restartAt: 420)?.hasPrefix("broker 1 was silent") == true)
+        #expect(cause("handover", restartAt: 420) == "broker 1 handed over, and stayed")
+        #expect(cause("leader-gone", restartAt: 497)?.hasPrefix("broker 1 was stopped") == true)
+    }
+
     @Test func `impossible times are passed over`() {
         var wrong = event("broker 1", .daemonReady, at: 5)
         wrong.lastTime = .max
