@@ -78,6 +78,8 @@ public struct AuditTrail: Sendable {
         public var flaw: Flaw?
         /// What the journal says, where that is something else.
         public var journalText: String?
+        /// Whether it is a change so old that the controllers cannot vouch for it any more.
+        public var isForgotten = false
     }
 
     /// What the controllers know.
@@ -130,6 +132,7 @@ public struct AuditTrail: Sendable {
             lines += told.map { entry in
                 var line = Line(entry)
                 line.flaw = isUnknown ? .unknown : nil
+                if let known { line.isForgotten = version <= known.forgotten }
                 return line
             }
         }

@@ -91,6 +91,7 @@ import Testing
             since: 55_000_000
         )
         #expect(flaws(trail) == ["forgotten: -", "late: -"])
+        #expect(trail.lines.map(\.isForgotten) == [true, false])
     }
 
     @Test func `refusals stand between the changes, and other lines do not`() throws {

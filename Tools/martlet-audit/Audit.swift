@@ -119,14 +119,17 @@ struct Audit: ToolCommand {
         }
         let changes = lines.count { $0.version != nil }
         let flaws = lines.count { $0.flaw != nil }
+        let forgotten = lines.count { $0.isForgotten }
+        let old = forgotten == 0 ? "" : "\(Words.grouped(forgotten)) too old to compare, "
         let verdict =
             switch (isCompared, flaws) {
             case (false, _): "not compared with what the controllers keep"
+            case (true, 0) where forgotten > 0: "no flaw in the rest"
             case (true, 0): "all as the controllers keep them"
             case (true, _): "\(Words.grouped(flaws)) not as the controllers keep them"
             }
         let others = Words.count(lines.count - changes, "other line")
-        print("\(Words.count(changes, "change")), \(verdict); \(others)")
+        print("\(Words.count(changes, "change")), \(old)\(verdict); \(others)")
     }
 }
 
