@@ -38,16 +38,21 @@ public final class CertificateWatch: Sendable {
 
     /// Reads all files again; those that are wrong are named in the journal, and change nothing.
     ///
-    /// - Returns: the names of the certificates that are new.
+    /// - Returns: the names of the certificates whose files have changed.
     public func reload() -> [String] {
         let all = watched.withLock { $0 }
         var changed: [String] = []
         for one in all {
             do throws(TLSError) {
                 let warn = { LogLines.certificateInDoubt(one.name, $0, self.logger) }
+                let former = one.identity.certificate
                 guard try one.identity.reload(warn: warn) else { continue }
                 changed.append(one.name)
-                LogLines.certificateTaken(one.name, one.identity.certificate, logger)
+                if one.identity.certificate == former {
+                    LogLines.authoritiesTaken(one.name, logger)
+                } else {
+                    LogLines.certificateTaken(one.name, one.identity.certificate, logger)
+                }
             } catch {
                 LogLines.certificateRefused(one.name, error, logger)
             }

@@ -18,6 +18,16 @@ enum LogLines {
         )
     }
 
+    static func authoritiesTaken(_ name: String, _ logger: Logger) {
+        logger.notice(
+            """
+            New connections use other authorities, or another list of revoked certificates; the \
+            \(name) certificate is the same
+            """,
+            metadata: fields(name, .certificateTaken)
+        )
+    }
+
     static func certificateRefused(_ name: String, _ error: TLSError, _ logger: Logger) {
         logger.error(
             "The \(name) certificate stays as it was: \(error)",

@@ -84,4 +84,14 @@ import Testing
         #expect(line?.text.contains("\(path("crt")) holds no certificate") == true)
         #expect(line?.level == .error)
     }
+
+    @Test func `a new authority is not called a new certificate`() throws {
+        try make(days: 60)
+        let watch = CertificateWatch(logger: log.logger, metrics: metrics)
+        watch.add("server", try identity())
+        let other = try CertificateAuthority(name: "Other", validity: Validity(now: now, days: 100))
+        try Data(other.certificate.pem.utf8).write(to: folder.appendingPathComponent("ca"))
+        #expect(watch.reload() == ["server"])
+        #expect(log.last("New connections")?.text.hasSuffix("certificate is the same") == true)
+    }
 }
