@@ -16,6 +16,11 @@ public struct KafkaReader {
     ///
     /// All texts of more than 60 bytes count against it.
     public var nonASCIIBytesLeft = Int.max
+    /// The limit for texts that may not be in Unicode's Normalization Form C; bytes.
+    ///
+    /// Because of one character, Swift normalizes all of such a text whenever it is hashed or
+    /// compared. So it counts with its whole length, also if it is short.
+    public var slowTextBytesLeft = Int.max
     /// The limit for long texts that stand before an array, such as a topic's name; bytes.
     ///
     /// Such a text is sent once, but may be hashed or copied for each element. So what it has
@@ -133,7 +138,28 @@ public struct KafkaReader {
         guard let text = try? buffer.readUTF8ValidatedString(length: length),
             isCheapToCompare(text)
         else { throw .badText }
+        if text.utf8.contains(where: { $0 >= 0x80 }),
+            text.unicodeScalars.contains(where: Self.needsNormalizing)
+        {
+            guard length <= slowTextBytesLeft else { throw .badText }
+            slowTextBytesLeft -= length
+        }
         return text
+    }
+
+    /// Whether Normalization Form C may replace a scalar, move it, or join it to the one before.
+    ///
+    /// - Source: Unicode Standard Annex 15, section 9: Detecting Normalization Forms.
+    private static func needsNormalizing(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.value {
+        case 0..<0x300: return false
+        // These letters of Hangul and Kirat Rai are joined although they are no marks.
+        case 0x1161...0x11C2, 0x16D67...0x16D68: return true
+        default:
+            let category = scalar.properties.generalCategory
+            return category == .nonspacingMark || category == .spacingMark
+                || scalar.properties.isFullCompositionExclusion
+        }
     }
 
     /// How many combining marks may follow each other.

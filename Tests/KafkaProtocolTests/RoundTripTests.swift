@@ -229,6 +229,20 @@ import Testing
         #expect(throws: KafkaCodecError.badText) { try reader.readString(flexible: true) }
     }
 
+    @Test(arguments: ["\u{301}", "\u{9BE}", "\u{1161}", "\u{212A}"], [5, 500])
+    func `a text that has to be normalized counts as a whole`(odd: String, count: Int) throws {
+        let plain = String(repeating: "e", count: count)
+        let (slow, quick) = (plain + odd, plain + "\u{E9}\u{732B}")
+        var writer = KafkaWriter()
+        for text in [slow, quick, plain, slow] { writer.writeString(text, flexible: true) }
+        var reader = KafkaReader(writer.buffer)
+        reader.slowTextBytesLeft = slow.utf8.count
+        for text in [slow, quick, plain] {
+            #expect(try reader.readString(flexible: true) == text)
+        }
+        #expect(throws: KafkaCodecError.badText) { try reader.readString(flexible: true) }
+    }
+
     @Test func `a long name counts once for each of its own partitions`() throws {
         func read(_ topics: [(name: String, partitions: Int32)]) throws {
             var request = OffsetFetchRequest()

@@ -212,5 +212,6 @@ extension KafkaReader {
     init(request bytes: ByteBuffer) {
         self.init(bytes)
         nonASCIIBytesLeft = 128 << 10
+        slowTextBytesLeft = 128 << 10
     }
 }

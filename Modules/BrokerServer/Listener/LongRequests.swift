@@ -25,6 +25,8 @@ final class LongRequests {
     ///
     /// Each part gets a copy of such a name, and handlers hash it for each partition.
     static let repeatedTextBytesMax = 4 << 20
+    /// The limit for texts of a whole request that are slow to compare: cutting may sort them.
+    static let wholeSlowTextBytesMax = 512 << 10
     /// After a part that took longer, the next one waits as long as that part took.
     ///
     /// Otherwise others would get one turn of the loop for each part, and a heartbeat needs many.

@@ -27,6 +27,7 @@ struct RequestDivider: Sendable {
             var reader = KafkaReader(body)
             reader.itemsLeft = LongRequests.wholeItemsMax
             reader.repeatedTextBytesLeft = LongRequests.repeatedTextBytesMax
+            reader.slowTextBytesLeft = LongRequests.wholeSlowTextBytesMax
             let whole = try Request(reading: &reader, version: version)
             return divide(whole).map { Self.body($0, version) }
         }
