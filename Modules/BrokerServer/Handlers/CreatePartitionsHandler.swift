@@ -63,10 +63,8 @@ enum CreatePartitionsHandler {
                 }
                 answer(request, body, byName(results, refused))
             case .success(let response):
-                let grown = topics.filter { topic in
-                    response.topics.contains { $0.name == topic.name && $0.errorCode == 0 }
-                }
                 let results = byName(response.topics, refused)
+                let grown = topics.filter { results[$0.name]?.errorCode == 0 }
                 guard !body.validateOnly, !grown.isEmpty else {
                     return answer(request, body, results)
                 }

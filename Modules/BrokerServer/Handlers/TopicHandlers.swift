@@ -81,8 +81,8 @@ enum TopicHandlers {
         for (name, count) in Dictionary(grouping: body.topics, by: \.name).mapValues(\.count)
         where count > 1 && refused[name]?.0 != .topicAuthorizationFailed {
             refused[name] = (.invalidRequest, "the topic is named more than once")
-            topics.removeAll { $0.name == name }
         }
+        topics.removeAll { refused[$0.name] != nil }
         if !body.validateOnly {
             // What exists already is refused, and costs nothing.
             let allowed = request.allowedMutations(topics) {

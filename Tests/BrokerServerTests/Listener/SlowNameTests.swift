@@ -31,4 +31,27 @@ import Testing
         #expect(broker.log.texts.contains { $0.contains("badText") }, "\(broker.log.texts)")
         try await broker.stop()
     }
+
+    @Test func `CreatePartitions does not compare each of them with all others`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        let watch = try await broker.reference.run { TurnWatch($0.eventLoop) }
+        var request = CreatePartitionsRequest()
+        request.topics = (0..<999).map { number in
+            var topic = CreatePartitionsRequest.CreatePartitionsTopic()
+            topic.name = Self.name(number)
+            return topic
+        }
+        let answer = try await client.call(
+            .createPartitions,
+            3,
+            request,
+            CreatePartitionsResponse.self
+        )
+        #expect(answer.results.count == 999)
+        // The watch notes a turn only when it has ended.
+        _ = try await client.call(.metadata, 11, MetadataRequest(), MetadataResponse.self)
+        #expect(watch.takeLongest() < 2_500, "milliseconds of processor time")
+        try await broker.stop()
+    }
 }
