@@ -204,6 +204,10 @@ private struct Alteration {
                 change.set[step.key] = value
                 continue
             }
+            // Splitting long lists would hold up this event loop, and then the controller.
+            guard value.utf8.count <= ConfigSpelling.bytesMax else {
+                throw ConfigRefusal(.invalidConfig, "The value of \(step.key) is too long.")
+            }
             let list = ListChange(key: step.key, texts: value, adds: operation == .append)
             change.set[step.key] = list.applied(to: try self.list(step.key, in: metadata.cluster))
             change.lists = (change.lists ?? []) + [list]

@@ -5,7 +5,7 @@ import Metadata
 /// Only one spelling reaches the controllers, so daemons of older releases can read what is stored.
 enum ConfigSpelling {
     /// Longer values are wrong in any spelling, and are passed on as they are.
-    private static let bytesMax = 1_024
+    static let bytesMax = 1_024
 
     /// A value without spaces at its ends or around the commas of a list, and with `true` and
     /// `false` in small letters: Python clients send `True`.

@@ -139,6 +139,20 @@ struct AlterConfigsTests {
         try await broker.stop()
     }
 
+    @Test(arguments: [2, 3] as [Int8])
+    func `a very long list is refused by the broker itself`(operation: Int8) async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        let list = String(repeating: "x,", count: 16_000)
+        let (codes, configs) = try await Self.alter(
+            broker,
+            Self.resource("t", ("cleanup.policy", operation, list))
+        )
+        #expect(codes == [KafkaError.invalidConfig.rawValue])
+        #expect(configs.isEmpty)
+        try await broker.stop()
+    }
+
     @Test func `the older request replaces everything`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
