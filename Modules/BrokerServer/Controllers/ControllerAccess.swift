@@ -71,4 +71,12 @@ extension TimeAmount {
     static func timeout(_ milliseconds: Int32) -> TimeAmount {
         .milliseconds(Int64(max(0, min(milliseconds, 30_000))))
     }
+
+    /// How long a change with this timeout may wait for its turn: later its client has given up.
+    var forTurn: TimeAmount { self > .zero ? max(self, .seconds(1)) : WorkTurns.waitMax }
+}
+
+extension Refusal {
+    /// A client's request has not had its turn with the controllers.
+    static let tooManyForControllers = Refusal("too many requests to the controllers")
 }

@@ -66,15 +66,13 @@ public final class LinkAccess: ControllerAccess {
         let end = NIODeadline.now() + time
         guard let requester else { return send(request, for: nil, until: end, completion) }
         let turns = time > .zero ? patientTurns : quickTurns
-        // A change is not begun when its client has given up.
-        let waitMax = time > .zero ? max(time, .seconds(1)) : WorkTurns.waitMax
-        turns.run(for: requester.address ?? "", within: waitMax) { [self] done in
+        turns.run(for: requester.address ?? "", within: time.forTurn) { [self] done in
             send(request, for: requester, until: end) { result in
                 done()
                 completion(result)
             }
         } refused: {
-            completion(.failure(Refusal("too many requests to the controllers")))
+            completion(.failure(.tooManyForControllers))
         }
     }
 

@@ -124,7 +124,7 @@ extension AccessRuleHandlers {
             return answer([])
         }
         let order = AlterAccessRulesRequest(added: added)
-        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
+        controllers.forward(order, of: request, waiting: .forControllers) { result in
             answer((try? result.get())?.added ?? [])
         }
     }
@@ -164,7 +164,7 @@ extension AccessRuleHandlers {
             return answer([])
         }
         let order = AlterAccessRulesRequest(removed: wanted)
-        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
+        controllers.forward(order, of: request, waiting: .forControllers) { result in
             answer((try? result.get())?.removed ?? [])
         }
     }

@@ -112,7 +112,7 @@ enum AlterConfigsHandlers {
             resources: changes.map(\.change),
             validateOnly: validateOnly
         )
-        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
+        controllers.forward(order, of: request, waiting: .forControllers) { result in
             for (number, (place, _)) in changes.enumerated() {
                 switch result {
                 case .success(let response) where number < response.resources.count:

@@ -163,7 +163,7 @@ extension ClientQuotaHandlers {
             quotas: changes.map(\.alteration),
             validateOnly: body.validateOnly
         )
-        controllers.ask(order, for: request.requester, waiting: .forControllers) { result in
+        controllers.forward(order, of: request, waiting: .forControllers) { result in
             if case .success(let response) = result {
                 for (change, result) in zip(changes, response.quotas) {
                     let error = KafkaError(rawValue: result.errorCode) ?? .unknownServerError

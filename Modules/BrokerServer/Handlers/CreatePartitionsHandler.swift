@@ -53,7 +53,7 @@ enum CreatePartitionsHandler {
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.ask(order, for: request.requester, waiting: timeout) {
+        controllers.forward(order, of: request, waiting: timeout) {
             [refused, topics] result in
             switch result {
             case .failure(let refusal):

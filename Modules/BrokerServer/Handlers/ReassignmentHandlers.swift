@@ -34,7 +34,7 @@ enum ReassignmentHandlers {
         }
         let timeout = Int64(max(0, min(body.timeoutMs, 30_000)))
         let order = ReassignPartitionsRequest(partitions: moves)
-        controllers.ask(order, for: request.requester) { result in
+        controllers.forward(order, of: request) { result in
             switch result {
             case .failure(let refusal):
                 answer(request, body, [], refusal.description)

@@ -28,7 +28,7 @@ enum TopicHandlers {
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.ask(order, for: request.requester, waiting: timeout) { result in
+        controllers.forward(order, of: request, waiting: timeout) { result in
             switch result {
             case .failure(let refusal):
                 for topic in topics where refused[topic.name] == nil {
@@ -287,7 +287,7 @@ extension TopicHandlers {
             topics: Array(rest[..<allowed]),
             force: body.force ? true : nil
         )
-        controllers.ask(order, for: request.requester, waiting: timeout) { result in
+        controllers.forward(order, of: request, waiting: timeout) { result in
             guard case .success(let response) = result else { return answer([]) }
             let gone = response.topics.filter { $0.errorCode == 0 }.map(\.topicID)
             broker.metadata.wait(

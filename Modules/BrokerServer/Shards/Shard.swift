@@ -54,6 +54,8 @@ final class Shard {
     )
     /// Searches by time and lists of delayed messages: they work on the thread that fetches need.
     private(set) lazy var searches = WorkTurns(eventLoop: eventLoop, underWayMax: 4)
+    /// Long changes that clients want of the controllers; used only on the first shard.
+    private(set) lazy var longChanges = WorkTurns(eventLoop: eventLoop, underWayMax: 1)
     /// Answers the requests of consumer groups.
     private(set) lazy var coordinator = ConsumerGroupCoordinator(self)
     /// Coordinates transactions; the broker sets it before there are partitions.
