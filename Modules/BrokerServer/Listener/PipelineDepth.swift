@@ -14,7 +14,7 @@ struct PipelineDepth {
         fileprivate var count = 0
     }
 
-    /// So many requests of a connection may always be under way. Kafka allows one.
+    /// So many requests of a connection may always be under way; Kafka allows one.
     static let ownMax = 8
     /// So many more may be under way for all connections of a shard together.
     static let sharedMax = 10_000
