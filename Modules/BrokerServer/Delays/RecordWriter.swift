@@ -25,6 +25,8 @@ final class RecordWriter {
     /// The writes that other brokers have not answered yet, by their numbers.
     private var calls: [Int: Call] = [:]
     private var callCount = 0
+    /// The groups whose leader did not answer, and the broker that passes their records on.
+    private var detours: [RaftGroupID: (leader: BrokerID, relay: BrokerID)] = [:]
     /// Each call is a connection, and every share group of every partition may want one at once.
     private let turns: WorkTurns
 
@@ -76,7 +78,18 @@ final class RecordWriter {
         send(builder.build(), to: info.partitions[place].group, completion)
     }
 
-    /// The broker to which a write would go now; nil if it would fail at once for lack of one.
+    /// Takes another broker's batch for a partition of this shard; a follower passes it on.
+    func take(_ batch: [UInt8], for group: RaftGroupID, completion: @escaping (KafkaError) -> Void)
+    {
+        guard let leader = broker.leaders.followed(in: group) else {
+            return broker.append(batch, to: group, completion: completion)
+        }
+        // With turns of its own, or brokers that pass on for each other could wait in a circle.
+        let call = Call(group: group, leader: leader, completion: completion)
+        begin(call, with: batch, at: leader, queue: "passed on to \(leader)")
+    }
+
+    /// The leader to which a write would go now; nil if it would fail at once for lack of one.
     func leader(of topic: String, spread: Int) -> BrokerID? {
         guard let partitions = broker.metadata.topic(named: topic)?.partitions, !partitions.isEmpty
         else { return nil }
@@ -92,6 +105,10 @@ final class RecordWriter {
     ///
     /// A call to a machine that has gone takes much longer to fail than an election takes.
     func tick() {
+        for (group, detour) in detours
+        where broker.leaders.leader(of: group)?.node.broker != detour.leader {
+            detours[group] = nil
+        }
         for (number, call) in calls {
             guard let new = broker.leaders.leader(of: call.group)?.node.broker, new != call.leader
             else { continue }
@@ -124,14 +141,34 @@ final class RecordWriter {
                 completion($0)
             }
         }
+        let target = detours[group]?.relay ?? leader
+        let call = Call(group: group, leader: leader) { [weak self] error in
+            if error == .networkException || (error != .none && target != leader) {
+                self?.avoid(target, towards: leader, of: group)
+            }
+            completion(error)
+        }
+        begin(call, with: batch, at: target, queue: "\(target)")
+    }
+
+    /// Chooses the next way to a leader: each other replica in turn, and then the direct one again.
+    private func avoid(_ failed: BrokerID, towards leader: BrokerID, of group: RaftGroupID) {
+        guard failed == detours[group]?.relay ?? leader else { return }
+        let ways = [leader] + broker.leaders.relays(of: group).filter { $0 != leader }
+        let next = ways.drop(while: { $0 != failed }).dropFirst().first
+        detours[group] = next.map { (leader: leader, relay: $0) }
+    }
+
+    private func begin(_ call: Call, with batch: [UInt8], at target: BrokerID, queue: String) {
+        let group = call.group
         callCount += 1
-        calls[callCount] = Call(group: group, leader: leader, completion: completion)
+        calls[callCount] = call
         let end: (KafkaError) -> Void = { [weak self, callCount] error in
             self?.calls.removeValue(forKey: callCount)?.completion(error)
         }
-        turns.run(for: "\(leader)") { [weak self, callCount] done in
+        turns.run(for: queue) { [weak self, callCount] done in
             guard let self, calls[callCount] != nil else { return done() }
-            broker.call(leader, WriteRecordsRequest(group: group, batch: batch)) { response in
+            broker.call(target, WriteRecordsRequest(group: group, batch: batch)) { response in
                 done()
                 guard let response else { return end(.networkException) }
                 end(KafkaError(rawValue: response.errorCode) ?? .unknownServerError)
@@ -158,7 +195,7 @@ extension Broker {
     }
 }
 
-/// Appends records of another broker to a partition that this one leads.
+/// Appends records of another broker to a partition that this one leads, or passes them on.
 struct WriteRecordsHandler: InterBrokerRequestHandler {
     let broker: BrokerReference
 
@@ -169,7 +206,7 @@ struct WriteRecordsHandler: InterBrokerRequestHandler {
         let batch = [UInt8](request.batch)
         guard Self.isSound(batch) else { throw .invalidField("batch") }
         let error: KafkaError = await broker.wait(on: request.group) { broker, done in
-            broker.append(batch, to: request.group, completion: done)
+            broker.recordWriter.take(batch, for: request.group, completion: done)
         }
         return WriteRecordsResponse(errorCode: error.rawValue)
     }

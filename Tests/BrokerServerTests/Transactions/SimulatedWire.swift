@@ -100,7 +100,8 @@ final class SimulatedWire: RaftSender, BrokerAccess {
                     }
                 }
                 guard !simulation.losesRecords() else { return written(.none) }
-                broker.append([UInt8](request.batch), to: request.group, completion: written)
+                let batch = [UInt8](request.batch)
+                broker.recordWriter.take(batch, for: request.group, completion: written)
             default: preconditionFailure("no broker asks another one for \(Request.type)")
             }
         }

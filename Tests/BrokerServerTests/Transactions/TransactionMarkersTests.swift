@@ -150,6 +150,41 @@ import Testing
         stage.manual.close()
     }
 
+    @Test func `dead letters try each other replica when their leader is silent`() throws {
+        let stage = try Stage(farOn: [2, 3, 4])
+        defer { stage.manual.close() }
+        let writer = stage.manual.broker.recordWriter
+        func fail() {
+            writer.tick()
+            writer.write(records: [Record(key: nil, value: [1])], to: "far", spread: 0) { _ in }
+            stage.others.calls.last?.answer(nil)
+        }
+        for _ in 0..<4 { fail() }
+        #expect(stage.others.calls.map(\.target.id) == [2, 3, 4, 2])
+        try stage.lead(by: 4, term: 4)
+        fail()
+        #expect(stage.others.calls.last?.target.id == 4, "a new leader is called directly")
+    }
+
+    @Test func `a follower passes dead letters on to its leader`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        let broker = stage.manual.broker
+        stage.manual.controller.place("dead", on: [2, 1])
+        stage.manual.settle()
+        let partition = try #require(broker.shard.table.partition("dead", 0))
+        let leader = NodeID(broker: 2, incarnation: 1)
+        partition.leadershipChanged(
+            Leadership(role: .follower, term: 3, leader: leader, isConfirmed: false)
+        )
+        let group = try #require(broker.metadata.partition("dead", 0)).group
+        var results: [KafkaError] = []
+        broker.recordWriter.take([1], for: group) { results.append($0) }
+        try #require(stage.others.calls.map(\.target.id) == [2])
+        stage.others.calls[0].answer(nil)
+        #expect(results == [.networkException])
+    }
+
     @Test func `dead letters take only a few connections to a broker`() throws {
         let stage = try Stage()
         let writer = stage.manual.broker.recordWriter
