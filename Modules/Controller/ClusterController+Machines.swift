@@ -19,6 +19,11 @@ struct MachineWatch {
     fileprivate var logEnds: (last: LogIndex, before: LogIndex) = (0, 0)
     /// When the other controllers are asked again; nil while they are being asked.
     fileprivate var nextLook: Duration? = .zero
+    /// Whether at the last look only other controllers heard brokers.
+    fileprivate var wasCutOff = false
+
+    /// Within this time a broker that reaches no leader asks all controllers again.
+    static let searchTime = Duration.seconds(10)
 }
 
 /// What is wrong with a certificate of a controller.
@@ -81,6 +86,7 @@ extension ClusterController {
         if let view = await proposer.quorum(), leaderState?.epoch == asker.epoch {
             leaderState?.machines.logEnds = (view.lastIndex, asker.machines.logEnds.last)
         }
+        var successors: [NodeID] = []
         for other in others {
             let request = ControllerDiscoverRequest(wantsCertificates: true, wantsCondition: true)
             var found: ControllerCondition?
@@ -104,9 +110,31 @@ extension ClusterController {
                 (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
             }
             leaderState?.machines.controllers[other.id.rawValue] = machine
+            if let found, found.hearsBrokers == true, other.state == .voting,
+                found.diskState != ClusterHealth.Disk.full.rawValue,
+                found.hasHangingWrites != true, found.failsToRead != true
+            {
+                successors.append(other.node)
+            }
         }
+        if leaderState?.epoch == asker.epoch { await handOverIfCutOff(to: successors) }
         let next = clock.now + Self.machinePause
         leaderState?.machines.nextLook = next
+    }
+
+    /// Lets a controller lead that brokers reach, if none reaches this one.
+    ///
+    /// One look is not enough: a broker that starts asks all controllers before it registers.
+    private func handOverIfCutOff(to successors: [NodeID]) async {
+        guard let state = leaderState else { return }
+        let since = clock.now - MachineWatch.searchTime
+        let isReached = store.metadata.brokers.contains {
+            state.tracker.wasHeard($0.id, after: since)
+        }
+        leaderState?.machines.wasCutOff = !isReached && !successors.isEmpty
+        guard !isReached, state.machines.wasCutOff, let node = successors.first else { return }
+        LogLines.cutOffFromBrokers(successor: ControllerID(node.owner), logger)
+        await proposer.transferLeadership(to: node)
     }
 
     private func expired(_ all: [CertificateReport], of id: ControllerID) -> [CertificateFault] {

@@ -251,6 +251,12 @@ enum LogLines {
         )
     }
 
+    static func cutOffFromBrokers(successor: ControllerID, _ logger: Logger) {
+        logger.notice(
+            "No broker reaches this controller: controller \(successor) hears some, and is to lead"
+        )
+    }
+
     static func clusterCreated(_ cluster: ClusterID, _ logger: Logger) {
         logger.notice("Created cluster \(cluster)", metadata: id(.clusterCreated))
     }

@@ -55,6 +55,7 @@ public final class MetadataStore: Sendable {
         var disk = ClusterHealth.Disk.roomy
         var hasHangingWrites = false
         var failsToRead = false
+        var lastBrokerSearch: Duration?
         var configured: [InterBrokerTarget] = []
         /// Where the controllers were when this replica began.
         var initial: [InterBrokerTarget] = []
@@ -153,6 +154,12 @@ public final class MetadataStore: Sendable {
     public var failsToRead: Bool {
         get { state.withLock { $0.failsToRead } }
         set { state.withLock { $0.failsToRead = newValue } }
+    }
+
+    /// When a broker last asked who leads, by the clock of `ControllerDiscoverHandler`.
+    var lastBrokerSearch: Duration? {
+        get { state.withLock { $0.lastBrokerSearch } }
+        set { state.withLock { $0.lastBrokerSearch = newValue } }
     }
 
     /// The members of the metadata group, as far as this controller has applied changes.

@@ -473,7 +473,7 @@ extension World {
 }
 
 extension RequestContext {
-    fileprivate static let test = RequestContext(
+    static let test = RequestContext(
         header: RequestHeader(
             clusterID: nil,
             senderRole: .controller,

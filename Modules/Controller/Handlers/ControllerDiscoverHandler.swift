@@ -20,12 +20,17 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
         let leader = leadership.leader == id && !leadership.isConfirmed ? nil : leadership.leader
         let cluster = store.clusterID
         if cluster == nil, let theirs = context.header.clusterID { store.expectedCluster = theirs }
+        if context.header.senderRole == .broker, context.header.clusterID == cluster {
+            store.lastBrokerSearch = clock.now
+        }
+        let hearsBrokers = store.lastBrokerSearch.map { clock.now - $0 < MachineWatch.searchTime }
         let condition = ControllerCondition(
             diskState: store.disk.rawValue,
             unixMilliseconds: clock.unixMilliseconds,
             hasHangingWrites: store.hasHangingWrites ? true : nil,
             failsToRead: store.failsToRead ? true : nil,
-            release: Release.version
+            release: Release.version,
+            hearsBrokers: hearsBrokers == true ? true : nil
         )
         return ControllerDiscoverResponse(
             controllerID: id,

@@ -24,6 +24,8 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
     public var failsToRead: Bool?
     /// The release that it runs; nil from older ones.
     public var release: String?
+    /// True if a broker has lately asked it who leads; otherwise nil, as from older releases.
+    public var hearsBrokers: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -31,13 +33,15 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         unixMilliseconds: Int64,
         hasHangingWrites: Bool? = nil,
         failsToRead: Bool? = nil,
-        release: String? = nil
+        release: String? = nil,
+        hearsBrokers: Bool? = nil
     ) {
         self.diskState = diskState
         self.unixMilliseconds = unixMilliseconds
         self.hasHangingWrites = hasHangingWrites
         self.failsToRead = failsToRead
         self.release = release
+        self.hearsBrokers = hearsBrokers
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -46,5 +50,6 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         case hasHangingWrites = "hanging_writes"
         case failsToRead = "fails_to_read"
         case release
+        case hearsBrokers = "hears_brokers"
     }
 }
