@@ -226,7 +226,8 @@ extension ClusterController {
             metadataVersion: store.version,
             showsKey: true,
             unixMilliseconds: clock.unixMilliseconds,
-            brokersMilliseconds: brokersMilliseconds
+            brokersMilliseconds: brokersMilliseconds,
+            missesPushes: leaderState?.pushes.outOfReachSince(id) == nil ? nil : true
         )
     }
 

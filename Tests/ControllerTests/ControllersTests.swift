@@ -369,8 +369,10 @@ import Testing
         }
         let told = await world.controller.reachTroubles.map(\.what)
         #expect(told == ["controller 1 hears broker 3, but cannot reach it at broker3:9192"])
+        #expect(try await world.heartbeat(3).missesPushes == true)
         world.brokers.change(3) { $0.isUp = true }
         try await world.settle { await world.controller.reachTroubles.isEmpty }
+        #expect(try await world.heartbeat(3).missesPushes == nil)
     }
 
     @Test func `certificates of controllers that have expired are told`() async throws {

@@ -149,6 +149,8 @@ extension ControllerLink {
                     broker.pullMetadata()
                 } else {
                     broker.metadataWasCurrent(at: start)
+                    // A new leader of a partition does not change the version.
+                    if answer.missesPushes == true, !areOlder { broker.pullMetadata() }
                 }
             }
             return answer.wantGroups

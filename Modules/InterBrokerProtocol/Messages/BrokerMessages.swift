@@ -298,6 +298,8 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
     /// The time that the clocks of most online brokers have reached, in Unix milliseconds; -1 until
     /// the leader has heard enough of them, nil from older releases.
     public var brokersMilliseconds: Int64?
+    /// True if pushes do not reach the broker, which has to ask who leads; otherwise nil.
+    public var missesPushes: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -305,13 +307,15 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
         metadataVersion: MetadataVersion,
         showsKey: Bool? = nil,
         unixMilliseconds: Int64? = nil,
-        brokersMilliseconds: Int64? = nil
+        brokersMilliseconds: Int64? = nil,
+        missesPushes: Bool? = nil
     ) {
         self.wantGroups = wantGroups
         self.metadataVersion = metadataVersion
         self.showsKey = showsKey
         self.unixMilliseconds = unixMilliseconds
         self.brokersMilliseconds = brokersMilliseconds
+        self.missesPushes = missesPushes
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -320,6 +324,7 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
         case showsKey = "shows_order_key"
         case unixMilliseconds = "unix_ms"
         case brokersMilliseconds = "brokers_unix_ms"
+        case missesPushes = "misses_pushes"
     }
 }
 
