@@ -34,9 +34,6 @@ final class MemoryFile: OpenFile {
             let start = Int(clamping: position)
             if inode.isUnreadable(buffer.count, at: start) { throw DiskError(.read, path, EIO) }
             let count = inode.read(into: buffer, at: start)
-            if state.reads == state.wrongRead {
-                for place in 0..<count { buffer[place] = 0 }
-            }
             if let wrong = state.wrongInCache[path], wrong >= start, wrong - start < count {
                 buffer[wrong - start] ^= 1
             }

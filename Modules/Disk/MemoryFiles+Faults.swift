@@ -90,9 +90,6 @@ extension MemoryFiles {
         change { $0.faults.append(fault) }
     }
 
-    /// Lets one read give zeros without an error, after `skip` others.
-    public func misread(skip: Int = 0) { change { $0.wrongRead = $0.reads + skip + 1 } }
-
     /// Lets reads give a wrong byte until the page cache is told to forget it.
     public func spoilCache(of path: String, at position: Int) {
         change { $0.wrongInCache[path] = position }

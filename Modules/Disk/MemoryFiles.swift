@@ -22,8 +22,6 @@ public final class MemoryFiles: FileStore {
         var changes = 0
         var faults: [Fault] = []
         var reads = 0
-        /// The number of the read that gives zeros.
-        var wrongRead: Int?
         /// For some paths, the place of a byte that is wrong in the page cache alone.
         var wrongInCache: [String: Int] = [:]
         var betrayal: Betrayal?

@@ -8,15 +8,11 @@ import Synchronization
 /// that passes over errors. The disk is left as if the process had been killed at that read.
 /// A lack of descriptors or memory counts as a refusal, also when a file is looked for or opened.
 ///
-/// Wrong bytes may pass, too. So bytes count only when two reads in a row have given them.
-///
 /// - Thread: any.
 public final class StrictFiles: FileStore {
     private let files: any FileStore
     private let isStrict = Atomic(true)
     private let refused = Mutex<DiskError?>(nil)
-    /// How often a place is read at most while its bytes change.
-    private static let readsMax = 16
 
     /// Watches the reads of a file system.
     public init(_ files: any FileStore) { self.files = files }
@@ -34,7 +30,9 @@ public final class StrictFiles: FileStore {
         throw DiskError(operation, path, ECANCELED)
     }
 
-    private func attempt<Value>(_ body: () throws(DiskError) -> Value) throws(DiskError) -> Value {
+    fileprivate func attempt<Value>(_ body: () throws(DiskError) -> Value) throws(DiskError)
+        -> Value
+    {
         do throws(DiskError) { return try body() } catch {
             guard error.isUnreadable || error.isShortage, isStrict.load(ordering: .relaxed) else {
                 throw error
@@ -45,27 +43,6 @@ public final class StrictFiles: FileStore {
             refused.withLock { $0 = error }
             throw DiskError(error.operation, error.path, ECANCELED)
         }
-    }
-
-    /// Reads until two reads in a row agree; if they never do, that is a refusal.
-    fileprivate func readTwice(
-        _ file: any OpenFile,
-        into buffer: UnsafeMutableRawBufferPointer,
-        at position: UInt64
-    ) throws(DiskError) -> Int {
-        func readOnce() throws(DiskError) -> Int {
-            try attempt { () throws(DiskError) in try file.read(into: buffer, at: position) }
-        }
-        var count = try readOnce()
-        guard isStrict.load(ordering: .relaxed), let base = buffer.baseAddress else { return count }
-        for _ in 1..<Self.readsMax {
-            let before = [UInt8](UnsafeRawBufferPointer(start: base, count: count))
-            count = try readOnce()
-            if count == before.count, memcmp(base, before, count) == 0 { return count }
-        }
-        let error = DiskError(.read, file.path, EIO)
-        refused.withLock { $0 = error }
-        throw DiskError(.read, file.path, ECANCELED)
     }
 
     /// Opens a file.
@@ -155,7 +132,8 @@ private final class StrictFile: OpenFile {
         at position: UInt64
     ) throws(DiskError) -> Int {
         try store.check(.read, path)
-        return try store.readTwice(file, into: buffer, at: position)
+        return try store.attempt { () throws(DiskError) in try file.read(into: buffer, at: position)
+        }
     }
 
     func readAhead(_ count: Int, at position: UInt64) { file.readAhead(count, at: position) }

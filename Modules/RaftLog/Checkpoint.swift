@@ -150,26 +150,37 @@ struct Checkpoint: Equatable, Sendable {
         for name in names {
             let path = "\(directory)/\(name)"
             guard try files.has(.file, at: path) else { continue }
-            let bytes = try reading { () throws(DiskError) -> [UInt8]? in
+            let file = try reading { () throws(DiskError) -> any OpenFile in
                 let file = try files.open(path, syncs ? .write : .read)
                 if syncs { try file.sync() }
-                do throws(DiskError) {
-                    return try file.read(Int(clamping: try file.size()), at: 0)
-                } catch {
-                    // The other file is there for this case.
-                    if error.isUnreadable { return nil }
-                    throw error
-                }
+                return file
             }
-            if bytes != [] { found = true }
-            guard let bytes else { continue }
-            guard let one = try Checkpoint(reading: bytes, id, path: path) else { continue }
-            if one.sequence >= (newest?.checkpoint.sequence ?? 0) { newest = (one, name) }
+            // A second read comes from the disk: the page cache may have kept a wrong answer.
+            for _ in 1...2 {
+                let bytes = try contents(of: file)
+                if bytes != [] { found = true }
+                guard let bytes, !bytes.isEmpty else { break }
+                if let one = try Checkpoint(reading: bytes, id, path: path) {
+                    if one.sequence >= (newest?.checkpoint.sequence ?? 0) { newest = (one, name) }
+                    break
+                }
+                file.forgetCached(bytes.count, at: 0)
+            }
         }
         if newest == nil, found {
             throw .damaged(path: "\(directory)/\(names[0])", reason: "no whole checkpoint")
         }
         return newest
+    }
+
+    /// Nil if the disk refuses to read the file: the other one is there for this case.
+    private static func contents(of file: any OpenFile) throws(RaftLogError) -> [UInt8]? {
+        do throws(DiskError) {
+            return try file.read(Int(clamping: try file.size()), at: 0)
+        } catch {
+            guard error.isUnreadable else { throw .disk(error) }
+            return nil
+        }
     }
 }
 

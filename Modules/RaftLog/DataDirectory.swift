@@ -60,11 +60,9 @@ struct DataDirectory: Equatable, Sendable {
     ) throws(RaftLogError) -> DataDirectory? {
         let path = "\(root)/\(name)"
         guard try files.has(.file, at: path) else { return nil }
-        let bytes = try strictly(files) { (disk) throws(RaftLogError) -> [UInt8] in
-            try reading { () throws(DiskError) -> [UInt8] in
-                let file = try disk.open(path, .read)
-                return try file.read(Int(clamping: min(try file.size(), 4096)), at: 0)
-            }
+        let bytes = try reading { () throws(DiskError) in
+            let file = try files.open(path, .read)
+            return try file.read(Int(clamping: min(try file.size(), 4096)), at: 0)
         }
         return try DataDirectory(reading: bytes, path: path)
     }

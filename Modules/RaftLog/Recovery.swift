@@ -99,7 +99,7 @@ struct Recovery {
             progress.note("opened \(count) files of the write-ahead log")
         }
         var (scanner, fold) = try scan(wal, after: checkpoint)
-        if scanner.hasTornEnd || !scanner.damage.isEmpty {
+        if scanner.mayHaveMisread() {
             // Nothing is given up before the disk itself was asked once more.
             for one in wal { one.file.forgetCached(Int(one.bytes), at: 0) }
             progress.begin()

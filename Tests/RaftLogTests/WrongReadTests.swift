@@ -23,26 +23,23 @@ import Testing
         return try harness.readAll(log).count
     }
 
-    @Test func `one wrong read of a start costs nothing`() throws {
+    @Test func `a start asks the disk again before it gives up a checkpoint`() throws {
         let files = try crashed()
-        let healthy = files.copy()
-        let before = healthy.readCount
-        _ = try Harness(healthy)
-        for skip in 0..<healthy.readCount - before {
-            let copy = files.copy()
-            copy.misread(skip: skip)
-            let started = try Harness(copy)
-            #expect(started.directory.damage == nil, "read \(skip)")
-            #expect(try entryCount(started) == 3, "read \(skip)")
+        for path in files.paths where path.contains("/checkpoint.") {
+            files.spoilCache(of: path, at: 40)
         }
+        #expect(try entryCount(Harness(files)) == 3)
     }
 
-    @Test func `a start asks the disk again before it gives up a frame`() throws {
+    /// With a wrong header, the last frame looks like the end of the log.
+    @Test(arguments: [false, true])
+    func `a start asks the disk again before it gives up a frame`(inHeader: Bool) throws {
         let files = try crashed()
         let last = Array(Payload(makeBatch(seed: 3)).copyBytes().suffix(30))
         let path = try #require(files.paths.first { $0.hasSuffix("01.wal") })
         let place = try #require(files.contents(of: path)?.firstRange(of: last))
-        files.spoilCache(of: path, at: place.lowerBound)
+        let back = inHeader ? place.lowerBound % WALFormat.blockBytes : 0
+        files.spoilCache(of: path, at: place.lowerBound - back)
         #expect(try entryCount(Harness(files)) == 3)
     }
 
