@@ -20,23 +20,35 @@ extension ControllerAccess {
         guard request.isLongChange else {
             return ask(order, for: requester, waiting: time, completion: completion)
         }
-        let end = broker.eventLoop.now + time
         broker.ask(0) { first, answer in
-            guard let controllers = first.controllers else {
-                preconditionFailure("only some shards have a way to the controllers")
-            }
-            first.shard.longChanges.run(for: requester.address ?? "", within: time.forTurn) {
-                done in
-                let left = max(.zero, end - first.eventLoop.now)
-                controllers.ask(order, for: requester, waiting: left) { result in
-                    answer(result)
-                    done()
-                }
-            } refused: {
-                answer(.failure(.tooManyForControllers))
-            }
+            first.askInTurn(order, for: requester, waiting: time, completion: answer)
         } then: { (result: Result<Order.Response, Refusal>) in
             completion(result)
+        }
+    }
+}
+
+extension Broker {
+    /// A change that takes longer is most likely just waiting, as for the leaders of new topics.
+    static let longChangeTurn = TimeAmount.seconds(1)
+
+    fileprivate func askInTurn<Order: InterBrokerRequest>(
+        _ order: Order,
+        for requester: Requester,
+        waiting time: TimeAmount,
+        completion: @escaping (Result<Order.Response, Refusal>) -> Void
+    ) {
+        guard let controllers else { preconditionFailure("only some shards have controllers") }
+        let end = eventLoop.now + time
+        shard.longChanges.run(for: requester.address ?? "", within: time.forTurn) { [self] done in
+            let turn = eventLoop.scheduleTask(in: Self.longChangeTurn) {}
+            turn.futureResult.assumeIsolated().whenComplete { _ in done() }
+            controllers.ask(order, for: requester, waiting: max(.zero, end - eventLoop.now)) {
+                completion($0)
+                turn.cancel()
+            }
+        } refused: {
+            completion(.failure(.tooManyForControllers))
         }
     }
 }
