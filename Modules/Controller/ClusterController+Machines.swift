@@ -21,6 +21,8 @@ struct MachineWatch {
     fileprivate var nextLook: Duration? = .zero
     /// Whether at the last look only other controllers heard brokers.
     fileprivate var wasCutOff = false
+    /// How often this leader has tried to hand over because of that.
+    fileprivate var handOvers = 0
 
     /// Within this time a broker that reaches no leader asks all controllers again.
     static let searchTime = Duration.seconds(10)
@@ -128,11 +130,15 @@ extension ClusterController {
     private func handOverIfCutOff(to successors: [NodeID]) async {
         guard let state = leaderState else { return }
         let since = clock.now - MachineWatch.searchTime
-        let isReached = store.metadata.brokers.contains {
-            state.tracker.wasHeard($0.id, after: since)
-        }
+        // A search counts as it does for the others, or leaders could hand over in a circle.
+        let isReached =
+            store.lastBrokerSearch.map { $0 > since } == true
+            || store.metadata.brokers.contains { state.tracker.wasHeard($0.id, after: since) }
         leaderState?.machines.wasCutOff = !isReached && !successors.isEmpty
-        guard !isReached, state.machines.wasCutOff, let node = successors.first else { return }
+        guard !isReached, state.machines.wasCutOff, !successors.isEmpty else { return }
+        // They are tried in turn, since one that is behind cannot take over.
+        let node = successors[state.machines.handOvers % successors.count]
+        leaderState?.machines.handOvers += 1
         LogLines.cutOffFromBrokers(successor: ControllerID(node.owner), logger)
         await proposer.transferLeadership(to: node)
     }

@@ -156,7 +156,7 @@ public final class MetadataStore: Sendable {
         set { state.withLock { $0.failsToRead = newValue } }
     }
 
-    /// When a broker last asked who leads, by the clock of `ControllerDiscoverHandler`.
+    /// When a broker last asked who leads, by the controller's clock.
     var lastBrokerSearch: Duration? {
         get { state.withLock { $0.lastBrokerSearch } }
         set { state.withLock { $0.lastBrokerSearch = newValue } }

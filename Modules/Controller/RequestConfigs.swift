@@ -23,7 +23,8 @@ public func requestConfigs(
                 id: id,
                 directoryID: directoryID,
                 store: store,
-                certificates: certificates
+                certificates: certificates,
+                clock: controller.clock
             )
         ),
         RequestConfig(

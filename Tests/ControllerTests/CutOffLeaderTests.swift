@@ -24,6 +24,11 @@ import Testing
         world.brokers.answer(at: "c3:9190", ControllerDiscoverResponse(condition: asked))
         try await pass(.seconds(30), in: world, isHeard: true)
         #expect(world.log.transfers.isEmpty, "brokers reach the leader, too")
+        for _ in 0..<6 {
+            world.log.store.lastBrokerSearch = world.clock.now
+            try await pass(.seconds(5), in: world, isHeard: false)
+        }
+        #expect(world.log.transfers.isEmpty, "brokers find the leader, but do not register")
         try await pass(.seconds(25), in: world, isHeard: false)
         #expect(world.log.transfers.first == NodeID(owner: 3, incarnation: 1))
     }
