@@ -26,7 +26,9 @@ final class RecordWriter {
     private var calls: [Int: Call] = [:]
     private var callCount = 0
     /// The groups whose leader did not answer, and the broker that passes their records on.
-    private var detours: [RaftGroupID: (leader: BrokerID, relay: BrokerID)] = [:]
+    private var detours: [RaftGroupID: (leader: BrokerID, relay: BrokerID, end: NIODeadline)] = [:]
+    /// After this time the direct way is tried again.
+    private static let detourTime = TimeAmount.minutes(5)
     /// Each call is a connection, and every share group of every partition may want one at once.
     private let turns: WorkTurns
 
@@ -105,9 +107,9 @@ final class RecordWriter {
     ///
     /// A call to a machine that has gone takes much longer to fail than an election takes.
     func tick() {
-        for (group, detour) in detours
-        where broker.leaders.leader(of: group)?.node.broker != detour.leader {
-            detours[group] = nil
+        for (group, detour) in detours {
+            let leader = broker.leaders.leader(of: group)?.node.broker
+            if leader != detour.leader || detour.end < broker.eventLoop.now { detours[group] = nil }
         }
         for (number, call) in calls {
             guard let new = broker.leaders.leader(of: call.group)?.node.broker, new != call.leader
@@ -156,7 +158,8 @@ final class RecordWriter {
         guard failed == detours[group]?.relay ?? leader else { return }
         let ways = [leader] + broker.leaders.relays(of: group).filter { $0 != leader }
         let next = ways.drop(while: { $0 != failed }).dropFirst().first
-        detours[group] = next.map { (leader: leader, relay: $0) }
+        let end = broker.eventLoop.now + Self.detourTime
+        detours[group] = next.map { (leader: leader, relay: $0, end: end) }
     }
 
     private func begin(_ call: Call, with batch: [UInt8], at target: BrokerID, queue: String) {
