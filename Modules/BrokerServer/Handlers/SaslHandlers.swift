@@ -29,6 +29,7 @@ enum SaslHandlers {
                     return request.close(.noCluster)
                 }
                 login.step = .begun(chosen)
+                login.mayHaveOldUsers = !broker.metadata.isConfirmed
             } else {
                 response.errorCode = KafkaError.unsupportedSaslMechanism.rawValue
             }
@@ -239,6 +240,14 @@ private struct LoginAttempt {
         answer(message, lifetime: session.map { max(1, $0.nanoseconds / 1_000_000) } ?? 0)
     }
 
+    /// Whether a password that seems wrong only closes the connection, without an answer.
+    ///
+    /// It may have been set while this broker was away. Clients give up after a refusal, but ask
+    /// again after a closed connection. Martlet's own are told: the console counts wrong guesses.
+    private var doubtsWrongPassword: Bool {
+        login.mayHaveOldUsers && request.connection.softwareName != "martlet"
+    }
+
     /// Answers after a while, and closes the connection.
     ///
     /// - Parameters:
@@ -252,6 +261,7 @@ private struct LoginAttempt {
             FailedLogin(mechanism: mechanism, user: name, reason: reason)
         )
         request.connection.holdBack(behind: request)
+        let isSilent = told == Self.wrong && doubtsWrongPassword
         let bound = NIOLoopBound((request, broker), eventLoop: broker.eventLoop)
         broker.eventLoop.scheduleTask(in: Self.failureDelay) {
             let (request, broker) = bound.value
@@ -259,8 +269,12 @@ private struct LoginAttempt {
             var response = SaslAuthenticateResponse()
             response.errorCode = KafkaError.saslAuthenticationFailed.rawValue
             response.errorMessage = "Authentication failed: \(told)"
-            request.answer { response.write(to: &$0, version: request.version) }
-            request.connection.close(failure)
+            if isSilent {
+                request.close(failure)
+            } else {
+                request.answer { response.write(to: &$0, version: request.version) }
+                request.connection.close(failure)
+            }
             // The failure is logged even if the client has not waited for the answer.
             if hasLeft { broker.tellClosed(request.connection.peer, failure) }
         }

@@ -23,6 +23,8 @@ final class ConnectionLogin {
     }
 
     var step = Step.waiting
+    /// Whether the broker had not yet heard a controller when this login began.
+    var mayHaveOldUsers = false
     /// Whether the client has logged in before; it may be doing so again.
     private(set) var hasLoggedIn = false
     /// When its session ends; nil for never.

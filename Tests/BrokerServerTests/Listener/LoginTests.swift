@@ -25,15 +25,22 @@ struct LoginScene {
         change: @Sendable (inout BrokerOptions) -> Void = { _ in }
     ) async throws -> LoginScene {
         let broker = try await TestBroker.start(change: change)
+        let scene = try await listen(at: broker, mechanisms)
+        try await scene.commit(.setFeatureLevel(FeatureLevel.newest))
+        for name in ["alice", "bob"] { try await scene.setPassword(of: name, "secret of \(name)") }
+        return scene
+    }
+
+    static func listen(
+        at broker: TestBroker,
+        _ mechanisms: [SaslMechanism]
+    ) async throws -> LoginScene {
         let listener = try await broker.reference.run { broker in
             let address = Address(host: "127.0.0.1", port: 0)
             let listener = ClientListener(name: "client", mechanisms: mechanisms)
             return KafkaListener.bind(address, broker: broker, as: listener)
         }.get()
-        let scene = LoginScene(broker: broker, listener: listener)
-        try await scene.commit(.setFeatureLevel(FeatureLevel.newest))
-        for name in ["alice", "bob"] { try await scene.setPassword(of: name, "secret of \(name)") }
-        return scene
+        return LoginScene(broker: broker, listener: listener)
     }
 
     func commit(_ command: MetadataCommand) async throws {
