@@ -112,9 +112,7 @@ public struct ClusterOptions: ParsableArguments {
 
     /// Where the contexts stand.
     static var clientFile: String {
-        let folder =
-            Terminal.environment("XDG_CONFIG_HOME")
-            ?? (Terminal.environment("HOME") ?? "") + "/.config"
+        let folder = Terminal.environment("XDG_CONFIG_HOME") ?? (Terminal.home() ?? "") + "/.config"
         return folder + "/martlet/client.yaml"
     }
 

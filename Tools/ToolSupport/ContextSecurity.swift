@@ -99,7 +99,7 @@ struct ContextSecurity {
     /// A path as it stands in the file, from the file's folder on, or from the user's home.
     func path(_ text: String) -> String {
         if text.hasPrefix("/") { return text }
-        if text.hasPrefix("~/"), let home = Terminal.environment("HOME") {
+        if text.hasPrefix("~/"), let home = Terminal.home() {
             return home + text.dropFirst()
         }
         let folder = file.lastIndex(of: "/").map { file[...$0] } ?? ""

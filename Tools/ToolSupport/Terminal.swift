@@ -101,6 +101,13 @@ public enum Terminal {
         return String(cString: value)
     }
 
+    /// The user's home folder; systemd sets no `HOME` for a unit without `User=`.
+    static func home(named: String? = Terminal.environment("HOME")) -> String? {
+        if let named { return named }
+        guard let folder = getpwuid(geteuid())?.pointee.pw_dir else { return nil }
+        return String(cString: folder)
+    }
+
     /// Milliseconds since 1970.
     public static var wallClockMilliseconds: Int64 {
         var time = timespec()
