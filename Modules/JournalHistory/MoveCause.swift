@@ -52,7 +52,7 @@ struct MoveCause {
 
     /// The change if the earlier leader's journal was not read; nil if it was.
     var moveWithoutJournal: LeaderHistory.Move? {
-        guard let from, !nodes.known.contains(from.node) else { return nil }
+        guard let from, !hasJournal(from) else { return nil }
         return LeaderHistory.Move(
             from: from,
             to: to,
@@ -60,6 +60,15 @@ struct MoveCause {
             cause: unread(from).text,
             evidence: [to.entry]
         )
+    }
+
+    /// Entries with a leader's number may come from its replacement, or from another cluster.
+    ///
+    /// Its own journal has a trace of a handover.
+    private func hasJournal(_ from: LeaderHistory.Leader) -> Bool {
+        guard nodes.known.contains(from.node) else { return false }
+        guard from.term == 0, to.entry.fields["MARTLET_REASON"] == "handover" else { return true }
+        return lost != nil || !handover(from).evidence.isEmpty
     }
 
     private struct Finding {

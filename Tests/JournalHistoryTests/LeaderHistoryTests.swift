@@ -248,6 +248,15 @@ private struct Journals {
         #expect(move.cause.contains("broke, though it went on"))
     }
 
+    @Test func `the journal of a replacement does not show that a leader stayed`() {
+        var journals = Journals()
+        journals.leads(3, 100, term: 4, "handover", after: 2)
+        journals.broker(2, 900, "brokerd is ready", .daemonReady)
+        #expect(journals.history().moves.last?.cause.hasPrefix("the journal of broker 2") == true)
+        journals.loses(2, 99.9, term: 4, "handover")
+        #expect(journals.history().moves.last?.cause == "broker 2 handed over, and stayed")
+    }
+
     @Test func `a journal that was not read is named`() {
         var journals = Journals()
         journals.leads(3, 100, term: 4, "leader-gone", after: 2)
