@@ -41,6 +41,8 @@ public struct ClusterReport: Sendable {
 
     /// The dead letter topic of each topic that names one.
     var deadLetterTopics: [String: String] = [:]
+    /// The topics with few copies that get more by themselves.
+    var growingTopics: Set<String> = []
 
     /// The brokers that get a copy of each partition that moves.
     private let coming: [PartitionName: [Int32]]
@@ -88,6 +90,8 @@ public struct ClusterReport: Sendable {
             deadLetterTopics = try await values(of: key, client, cluster.topics)
                 .filter { !$1.isEmpty }
         }
+        var growingTopics: Set<String> = earlier?.growingTopics ?? []
+        if earlier == nil { growingTopics = try await growing(in: cluster, client) }
         let addresses = await client.brokerAddresses()
         // Asked late: if it times out, the next connection may be tried at brokers that are gone.
         let controllers = await controllers(client, gates ?? cluster.brokers)
@@ -102,6 +106,7 @@ public struct ClusterReport: Sendable {
             addresses: addresses
         )
         report.deadLetterTopics = deadLetterTopics
+        report.growingTopics = growingTopics
         let partlyFull = cluster.brokers.filter { $0.condition?.fullDirectories.isEmpty == false }
         report.noteFullDisks(among: await client.directories(on: partlyFull))
         return report
@@ -383,6 +388,18 @@ public struct ClusterReport: Sendable {
             if case .unsupported = error { return [] }
             throw error
         }
+    }
+
+    private static func growing(
+        in cluster: ClusterDescription,
+        _ client: ClusterClient
+    ) async throws(KafkaClientError) -> Set<String> {
+        guard cluster.brokers.count >= usualCopies else { return [] }
+        let thin = cluster.topics.filter { topic in
+            topic.partitions.contains { $0.replicas.count < usualCopies }
+        }
+        let found = try await values(of: TopicConfig.martletReplicationFactor.name, client, thin)
+        return Set(found.keys.filter { found[$0] == "auto" })
     }
 
     /// One setting of each topic; none where a broker does not tell.

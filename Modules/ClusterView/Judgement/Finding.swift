@@ -383,10 +383,15 @@ public struct Finding: Encodable, Equatable, Sendable {
             let risk =
                 copies == 1
                 ? "its records are lost with one disk" : "it stops while one broker is away"
+            let reassign = "martlet cluster reassign \(topic.name) --to \(Words.list(brokers))"
+            let wait = """
+                Wait: it gets more by itself, and martlet cluster status shows the moves. If none \
+                begin, look for brokers that are away, leaving or at partitions_per_broker_max.
+                """
             return Finding(
                 what: "Topic \(topic.name) has only "
                     + "\(Words.count(copies, "copy", plural: "copies")): \(risk).",
-                advice: "martlet cluster reassign \(topic.name) --to \(Words.list(brokers))"
+                advice: report.growingTopics.contains(topic.name) ? wait : reassign
             )
         }
     }
