@@ -32,6 +32,7 @@ extension BrokerSettings {
         }
         options.dataDirectories = dataDirectories
         options.rack = rack
+        options.commonSettings = commonSettings
         options.autoCreateTopics = autoCreateTopics
         options.autoCreateTopicsPerSecond = autoCreateTopicsPerSecond
         options.defaultPartitions = Int32(clamping: defaultPartitions)

@@ -82,6 +82,8 @@ public struct BrokerOptions: Sendable {
     public var superUsers: [Principal]?
     /// How long a login counts before the client has to log in again; 0 for ever, the default.
     public var loginLifetime = TimeAmount.zero
+    /// What should be the same on all brokers, by the keys of the settings file; default none.
+    public var commonSettings: [String: String] = [:]
     /// The certificates that this daemon uses at present; default none.
     public var certificates: @Sendable () -> [CertificateReport] = { [] }
     /// The client listener's limits.

@@ -26,12 +26,7 @@ extension ClusterClient {
     public func brokerConfigs(
         of broker: Int32? = nil
     ) async throws(KafkaClientError) -> [ConfigDescription] {
-        var resource = DescribeConfigsRequest.DescribeConfigsResource()
-        resource.resourceType = Self.brokerResource
-        resource.resourceName = broker.map(String.init) ?? ""
-        resource.configurationKeys = nil
-        var request = DescribeConfigsRequest()
-        request.resources = [resource]
+        let request = Self.configsRequest(ofBroker: broker)
         if broker != nil { _ = try? await once { core, done in core.describe([], done) } }
         let response: DescribeConfigsResponse = try await retrying { [request] core, done in
             // Only the broker itself knows what its settings file says.
@@ -44,6 +39,39 @@ extension ClusterClient {
             }
         }
         return try Self.settings(in: response.results.first)
+    }
+
+    /// Asks each broker once for its settings; those that do not tell are left out.
+    public func brokerConfigs(
+        at brokers: [BrokerDescription]
+    ) async -> [Int32: [ConfigDescription]] {
+        await withTaskGroup(of: (Int32, [ConfigDescription]?).self) { group in
+            for broker in brokers {
+                group.addTask { (broker.id, try? await self.ownConfigs(of: broker)) }
+            }
+            var all: [Int32: [ConfigDescription]] = [:]
+            for await (id, configs) in group { all[id] = configs }
+            return all
+        }
+    }
+
+    private func ownConfigs(
+        of broker: BrokerDescription
+    ) async throws(KafkaClientError) -> [ConfigDescription] {
+        let request = Self.configsRequest(ofBroker: broker.id)
+        let answer: DescribeConfigsResponse =
+            try await ask(broker.address, .describeConfigs, request)
+        return try Self.settings(in: answer.results.first)
+    }
+
+    private static func configsRequest(ofBroker broker: Int32?) -> DescribeConfigsRequest {
+        var resource = DescribeConfigsRequest.DescribeConfigsResource()
+        resource.resourceType = Self.brokerResource
+        resource.resourceName = broker.map(String.init) ?? ""
+        resource.configurationKeys = nil
+        var request = DescribeConfigsRequest()
+        request.resources = [resource]
+        return request
     }
 
     /// Changes what is configured for all brokers, or only asks whether it could be done.

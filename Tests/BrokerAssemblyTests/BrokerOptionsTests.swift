@@ -38,6 +38,14 @@ import Testing
         )
     }
 
+    @Test func `common settings hide the differences that are meant`() throws {
+        let one = try settings("rack: a\nsuper_users: [\"User:x\", \"User:y\"]\n").brokerOptions
+        let two = try settings("rack: b\nsuper_users: [\"User:y\", \"User:x\"]\n").brokerOptions
+        #expect(one.commonSettings == two.commonSettings)
+        #expect(one.commonSettings["offsets_retention_minutes"] == "10080")
+        #expect(one.commonSettings["transaction_max_timeout_ms"] == "900000")
+    }
+
     @Test func `number, rack and disks reach the broker`() throws {
         let options = try settings("rack: east\ndata_directories: [/a, /b]\n").brokerOptions
         #expect(options.brokerID == 0)

@@ -18,8 +18,9 @@ struct Doctor: ToolCommand {
             cluster degraded if a broker does not know a partition's leader.
 
             It also names consumer groups that are beyond the end of a partition, and so may skip \
-            records. It warns 30 days before a daemon's certificate ends. Neither makes the \
-            cluster less healthy.
+            records. It warns 30 days before a daemon's certificate ends, and of settings that \
+            should be the same on all brokers and are not. None of this makes the cluster less \
+            healthy.
             """
     )
 
@@ -48,7 +49,9 @@ struct Doctor: ToolCommand {
             let ofGroups = await Self.groupsAhead(report, client)
             let ending = await Self.endingCertificates(report, client)
             let unknown = await client.unknownLeaders(at: report.cluster.brokers)
-            let all = Finding.all(report) + Finding.unknownLeaders(unknown) + ofGroups + ending
+            let configs = await client.brokerConfigs(at: report.cluster.brokers)
+            let warnings: [Finding] = ofGroups + ending + Finding.differingSettings(configs)
+            let all = Finding.all(report) + Finding.unknownLeaders(unknown) + warnings
             report.unknownLeaders = unknown
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }

@@ -147,10 +147,19 @@ extension Broker {
             ("quota.window.size.seconds", "1", .int),
             ("socket.request.max.bytes", "\(limits.requestBytesMax)", .int),
         ]
-        return (settings + groupSettings).map { DescribedSetting($0, $1, $2) }
+        return (settings + groupSettings).map { DescribedSetting($0, $1, $2) } + commonSettings
     }
 
-    /// The same for consumer groups.
+    /// What `martlet cluster doctor` compares among the brokers.
+    private var commonSettings: [DescribedSetting] {
+        options.commonSettings.map { key, value -> DescribedSetting in
+            // A text of Kafka's protocol has less than 32 KiB.
+            let start = String(value.unicodeScalars.prefix(4_000))
+            return DescribedSetting("martlet.common.\(key)", start, .string)
+        }
+    }
+
+    /// The fixed settings of consumer groups.
     private var groupSettings: [(String, String, TopicConfig.Kind)] {
         let groups = options.consumerGroups
         func milliseconds(_ time: TimeAmount) -> String { "\(time.nanoseconds / 1_000_000)" }

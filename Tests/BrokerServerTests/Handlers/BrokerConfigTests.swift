@@ -35,6 +35,7 @@ struct BrokerConfigTests {
     @Test func `a broker says what tools look for, and what of it can change`() async throws {
         let broker = try await TestBroker.start {
             $0.rack = "r"
+            $0.commonSettings = ["super_users": String(repeating: "x", count: 40_000)]
             $0.dataDirectories = ["/a", "/b"]
         }
         let described = try await Self.describe(broker, 4, "1")
@@ -47,6 +48,7 @@ struct BrokerConfigTests {
         #expect(values["advertised.listeners"]?.value == "PLAINTEXT://127.0.0.1:9092")
         #expect(values["broker.rack"]?.value == "r" && values["log.dirs"]?.value == "/a,/b")
         #expect(values["inter.broker.protocol.version"]?.value == "4.0")
+        #expect(values["martlet.common.super_users"]?.value?.count == 4_000)
         #expect(values["broker.rack"]?.readOnly == true)
         #expect(values["log.retention.ms"]?.readOnly == false)
         #expect(values["log.retention.ms"]?.configSource == 5)
