@@ -95,6 +95,15 @@ extension ControllerDaemon {
         status.isWaiting = false
     }
 
+    /// Why a controller may not start on the data of a member; nil if they are its own.
+    static func refusal(ofData node: NodeID, by id: ControllerID) -> String? {
+        guard node.owner != id.rawValue else { return nil }
+        return """
+            belongs to controller \(node.owner), but controller_id is \(id.rawValue): correct the \
+            settings; a new controller needs an empty data directory
+            """
+    }
+
     /// Sets where to look for controllers: as the settings say, then as this replica was told.
     func setAddresses(from identity: GroupIdentity?) {
         let told = identity?.members.map {

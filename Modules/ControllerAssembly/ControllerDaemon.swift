@@ -91,6 +91,9 @@ public final class ControllerDaemon: Sendable {
         let log = logs.first { $0.identity.group == .metadata }
         setAddresses(from: log?.identity)
         if let log {
+            if let reason = Self.refusal(ofData: log.identity.node, by: settings.controllerID) {
+                throw DaemonFailure(status: .config, reason: "\(settings.dataDirectory) \(reason)")
+            }
             if let cluster = directory.cluster { store.setClusterID(cluster) }
             do {
                 try manager.recover(log, stateMachine: machine) {

@@ -14,6 +14,13 @@ import Testing
         )
     }
 
+    @Test func `the data of another controller are refused`() {
+        let node = NodeID(owner: 2, incarnation: 3)
+        #expect(ControllerDaemon.refusal(ofData: node, by: 2) == nil)
+        let reason = ControllerDaemon.refusal(ofData: node, by: 1)
+        #expect(reason?.hasPrefix("belongs to controller 2") == true)
+    }
+
     @Test func `the status line says who leads`() {
         let status = ControllerStatus(1, store)
         #expect(status.line == "no leader of the controllers yet")
