@@ -28,8 +28,17 @@ enum FetchHandler {
             for (partition, topic) in session.wanted { wanted.add(partition, of: topic) }
         } else {
             wanted.reserve(body.topics.reduce(0) { $0 + $1.partitions.count })
-            for topic in body.topics {
+            var seen: [FetchedTopic: Set<Int32>] = [:]
+            for var topic in body.topics {
                 let named = broker.topic(of: topic, request)
+                // Each repetition would get a list of aborted transactions, which no limit counts.
+                if body.isolationLevel == 1, body.topics.count > 1 || topic.partitions.count > 1 {
+                    var numbers = seen.removeValue(forKey: named) ?? []
+                    topic.partitions = topic.partitions.filter {
+                        numbers.insert($0.partition).inserted
+                    }
+                    seen[named] = numbers
+                }
                 for partition in topic.partitions { wanted.add(partition, of: named) }
             }
         }

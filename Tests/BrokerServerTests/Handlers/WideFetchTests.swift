@@ -8,7 +8,8 @@ import Testing
     /// Sends a fetch with the topic `t` at its end, and gives what is answered for each partition.
     private func fetch(
         after others: [FetchRequest.FetchTopic],
-        version: Int16
+        version: Int16,
+        isolation: Int8 = 0
     ) async throws -> [[String]] {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
@@ -16,6 +17,7 @@ import Testing
         try #require(try await ServingTests.produce(client, "t", testBatch(["a"])).errorCode == 0)
         var request = ServingTests.fetchRequest("t", 0)
         request.topics = others + request.topics
+        request.isolationLevel = isolation
         let response = try await client.call(.fetch, version, request, FetchResponse.self)
         try await broker.stop()
         return response.responses.flatMap(\.partitions).map { testValues($0.records) }
@@ -40,5 +42,12 @@ import Testing
         }
         let found = try await fetch(after: [wide], version: 12)
         #expect(found.count == 10_001 && found.last == ["a"])
+    }
+
+    @Test func `a fetch of committed records gets a repeated partition once`() async throws {
+        var topic = ServingTests.fetchRequest("t", 0).topics[0]
+        topic.partitions = Array(repeating: topic.partitions[0], count: 3)
+        let found = try await fetch(after: [topic], version: 12, isolation: 1)
+        #expect(found == [["a"]])
     }
 }
