@@ -59,6 +59,11 @@ struct FetchedTopic: Hashable, Sendable {
     var name: String
     /// Zero if the request has none.
     var id = UniqueID.zero
+
+    /// Whether both are named by the same bytes; unlike `==`, this is quick for any name.
+    func isSpelled(like other: FetchedTopic) -> Bool {
+        id == other.id && name.hasBytes(of: other.name)
+    }
 }
 
 /// The partitions that one fetch wants, and where they are.
@@ -86,7 +91,7 @@ private struct WantedPartitions {
     }
 
     mutating func add(_ wanted: FetchRequest.FetchTopic.FetchPartition, of topic: FetchedTopic) {
-        if topic != self.topic {
+        if self.topic?.isSpelled(like: topic) != true {
             self.topic = topic
             hosted = broker.hostedTopic(topic, request.connection)
             // Without a name the topic is unknown here, and there is nothing to protect.

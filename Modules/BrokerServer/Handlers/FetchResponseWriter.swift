@@ -109,7 +109,7 @@ struct FetchResponseWriter {
     private static func runs(of items: [FetchItem]) -> [Range<Int>] {
         var runs: [Range<Int>] = []
         for place in items.indices {
-            if let last = runs.last, items[last.lowerBound].topic == items[place].topic {
+            if let last = runs.last, items[place - 1].topic.isSpelled(like: items[place].topic) {
                 runs[runs.count - 1] = last.lowerBound..<place + 1
             } else {
                 runs.append(place..<place + 1)

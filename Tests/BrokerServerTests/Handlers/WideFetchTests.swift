@@ -50,4 +50,14 @@ import Testing
         let found = try await fetch(after: [topic], version: 12, isolation: 1)
         #expect(found == [["a"]])
     }
+
+    @Test func `names with other bytes are other topics, whatever Unicode says`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        var request = ServingTests.fetchRequest("K", 0)
+        request.topics += ServingTests.fetchRequest("\u{212A}", 0).topics
+        let response = try await client.call(.fetch, 12, request, FetchResponse.self)
+        #expect(response.responses.map(\.topic.utf8.count) == [1, 3])
+        try await broker.stop()
+    }
 }
