@@ -24,13 +24,28 @@ enum ConfigSpelling {
 
     /// The plain value of a topic's setting; nil if it only switches off what Martlet lacks.
     static func plain(_ value: String, ofTopicKey key: String) -> String? {
-        if LackingTopicConfig.named(key)?.offValue == plain(value, .boolean) { return nil }
-        return plain(value, TopicConfig.named(key)?.kind)
+        if let lacking = LackingTopicConfig.named(key), lacking.offValue == plain(value, .boolean) {
+            return nil
+        }
+        guard let config = TopicConfig.named(key) else { return value }
+        return plain(value, config.kind)
     }
 
+    /// The plain settings of a new topic; of a repeated key only the last value is looked at.
+    static func plain(ofTopic given: [(key: String, value: String?)]) -> [String: String] {
+        var last: [String: String] = [:]
+        for (key, value) in given where value != nil { last[key] = value }
+        var settings: [String: String] = [:]
+        for (key, value) in last { settings[key] = plain(value, ofTopicKey: key) }
+        return settings
+    }
+
+    /// Looks at bytes: going through the characters of a long request would take seconds.
     private static func trimmed(_ text: Substring) -> String {
-        var rest = text.drop(while: \.isWhitespace)
-        while rest.last?.isWhitespace == true { rest.removeLast() }
-        return String(rest)
+        func isKept(_ byte: UInt8) -> Bool { byte != 32 && (byte < 9 || byte > 13) }
+        let bytes = Array(text.utf8)
+        guard let first = bytes.firstIndex(where: isKept), let last = bytes.lastIndex(where: isKept)
+        else { return "" }
+        return String(decoding: bytes[first...last], as: UTF8.self)
     }
 }

@@ -153,13 +153,7 @@ enum TopicHandlers {
             topic.name,
             partitions,
             replicas: replicas,
-            configs: Dictionary(
-                topic.configs.compactMap { config in
-                    config.value.flatMap { ConfigSpelling.plain($0, ofTopicKey: config.name) }
-                        .map { (config.name, $0) }
-                },
-                uniquingKeysWith: { $1 }
-            )
+            configs: ConfigSpelling.plain(ofTopic: topic.configs.map { ($0.name, $0.value) })
         )
         if isAssigned { new.assignments = assignments }
         return .success(new)

@@ -153,6 +153,15 @@ struct AlterConfigsTests {
         try await broker.stop()
     }
 
+    @Test func `no work is spent on values that are replaced or have an unknown key`() {
+        let settings = ConfigSpelling.plain(ofTopic: [
+            ("remote.storage.enable", "true"), ("remote.storage.enable", " False"),
+            ("cleanup.policy", "\tcompact , delete\r\n"), ("cleanup.policy", nil),
+            ("unknown", " x "),
+        ])
+        #expect(settings == ["cleanup.policy": "compact,delete", "unknown": " x "])
+    }
+
     @Test func `the older request replaces everything`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
