@@ -200,17 +200,19 @@ extension ClientQuotaHandlers {
             case .address: alteration.address = try address(name)
             }
         }
+        var removed: Set<String> = []
         for step in entry.ops {
             alteration.set[step.key] = nil
-            alteration.removed.removeAll { $0 == step.key }
+            removed.remove(step.key)
             if step.remove {
-                alteration.removed.append(step.key)
+                removed.insert(step.key)
             } else if step.value.isFinite {
                 alteration.set[step.key] = step.value
             } else {
                 throw Failure(message: "\(step.key) must be a number")
             }
         }
+        alteration.removed = removed.sorted()
         return alteration
     }
 
