@@ -35,7 +35,7 @@ struct ConsumerGroupList: Sendable {
 
     /// Every group, in the order of their names; `type` is Kafka's name for its kind.
     func list() -> [(id: String, type: String, protocolType: String, state: GroupState)] {
-        Set(live.keys).union(modern.keys).union(stored.keys).sorted().map { id in
+        Set(live.keys).union(modern.keys).union(stored.keys).sortedByBytes().map { id in
             if let (kind, state) = modern[id] { return (id, kind.rawValue, kind.rawValue, state) }
             return (id, "classic", live[id]?.protocolType ?? "", live[id]?.state.shown ?? .empty)
         }

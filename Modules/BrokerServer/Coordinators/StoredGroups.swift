@@ -239,7 +239,7 @@ extension StoredGroups {
     /// The records that lead to this state, without open transactions, in order.
     var records: [OffsetsRecord] {
         var records: [OffsetsRecord] = []
-        for (id, group) in groups.sorted(by: { $0.key < $1.key }) {
+        for (id, group) in groups.sortedByKeyBytes() {
             if let image = group.image { records.append(.group(id, image)) }
             if let modern = group.modern {
                 records += modern.records.map { .modern(id, modern.kind, $0) }

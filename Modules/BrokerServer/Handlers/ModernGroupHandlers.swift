@@ -209,7 +209,7 @@ extension ConsumerGroupDescribeResponse.DescribedGroup {
             groupState = group.state.rawValue
             (groupEpoch, assignmentEpoch) = (group.epoch, group.stamp.epoch)
             assignorName = group.assignor.rawValue
-            members = group.members.sorted { $0.key < $1.key }.map { memberID, member in
+            members = group.members.sortedByKeyBytes().map { memberID, member in
                 let wish = member.subscription
                 var one = Member()
                 (one.memberId, one.memberEpoch) = (memberID, member.assignment.epoch)
@@ -255,7 +255,7 @@ extension ShareGroupDescribeResponse.DescribedGroup {
             (groupEpoch, assignmentEpoch) = (group.epoch, group.stamp.epoch)
             // Kafka's name for the only one that share groups have.
             assignorName = "simple"
-            members = group.members.sorted { $0.key < $1.key }.map { memberID, member in
+            members = group.members.sortedByKeyBytes().map { memberID, member in
                 let wish = member.subscription
                 var one = Member()
                 (one.memberId, one.memberEpoch) = (memberID, member.assignment.epoch)

@@ -139,7 +139,7 @@ enum TransactionListHandlers {
             one.transactionState = metadata.state.name
             response.transactionStates.append(one)
         }
-        response.transactionStates.sort { $0.transactionalId < $1.transactionalId }
+        response.transactionStates.sort { $0.transactionalId.hasBytes(before: $1.transactionalId) }
         return response
     }
 }

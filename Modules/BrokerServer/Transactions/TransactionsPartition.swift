@@ -139,7 +139,7 @@ extension TransactionsPartition: CoordinatorPartition {
         let store = store
         return {
             TransactionRecordCodec.batches(
-                store.sorted { $0.key < $1.key }.map {
+                store.sortedByKeyBytes().map {
                     TransactionRecord(transactionalID: $0.key, metadata: $0.value)
                 },
                 timestamp: 0,
@@ -165,7 +165,7 @@ extension TransactionsPartition: CoordinatorPartition {
         loaded(self)
         // The former coordinator may not have sent its markers.
         let open = store.filter { $0.value.state == .ongoing || $0.value.state.isPrepared }
-        for id in open.keys.sorted() { follow(id) }
+        for id in open.keys.sortedByBytes() { follow(id) }
     }
 
     func stopped() {
@@ -181,7 +181,7 @@ extension TransactionsPartition: CoordinatorPartition {
         pendingMarkers = [:]
         let dropped = parked
         (parked, parkedCount) = ([:], 0)
-        for (_, jobs) in dropped.sorted(by: { $0.key < $1.key }) {
+        for (_, jobs) in dropped.sortedByKeyBytes() {
             for job in jobs { job.refuse(.notCoordinator) }
         }
     }
@@ -426,7 +426,7 @@ extension TransactionsPartition {
         guard case .active = phase else { return }
         let now = surroundings.clock().uptime
         if parkedCount > 0 { endWaits(at: now) }
-        for id in pendingMarkers.filter({ $0.value.isEmpty }).keys.sorted() { complete(id) }
+        for id in pendingMarkers.filter({ $0.value.isEmpty }).keys.sortedByBytes() { complete(id) }
         if now >= nextTimeoutCheck {
             nextTimeoutCheck = now + settings.timeoutCheckInterval
             abortOverdue(at: now)
@@ -438,7 +438,7 @@ extension TransactionsPartition {
     }
 
     private func endWaits(at now: NIODeadline) {
-        for id in parked.keys.sorted() {
+        for id in parked.keys.sortedByBytes() {
             let ended = parked[id]?.filter { $0.deadline <= now } ?? []
             guard !ended.isEmpty else { continue }
             parked[id]?.removeAll { $0.deadline <= now }
@@ -449,7 +449,7 @@ extension TransactionsPartition {
     }
 
     private func abortOverdue(at now: NIODeadline) {
-        for id in deadlines.filter({ $0.value <= now }).keys.sorted() where isFree(id) {
+        for id in deadlines.filter({ $0.value <= now }).keys.sortedByBytes() where isFree(id) {
             guard let metadata = store[id] else { continue }
             let report: (TransactionAnswer) -> Void = { [weak self] answer in
                 if answer.error == .none { self?.timedOut(id, metadata) }
@@ -465,6 +465,8 @@ extension TransactionsPartition {
         let unused = store.filter { id, metadata in
             metadata.updated < oldest && metadata.state != .ongoing && isFree(id)
         }
-        for id in unused.keys.sorted().prefix(Self.expiredMax) { write(nil, of: id) { _ in } }
+        for id in unused.keys.sortedByBytes().prefix(Self.expiredMax) {
+            write(nil, of: id) { _ in }
+        }
     }
 }

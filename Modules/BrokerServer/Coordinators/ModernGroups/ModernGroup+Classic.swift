@@ -39,7 +39,7 @@ extension ModernGroup {
             rackID: read.rackId,
             clientID: request.clientID,
             clientHost: request.clientHost,
-            topics: Set(read.topics).sorted(),
+            topics: Set(read.topics).sortedByBytes(),
             rebalanceTimeoutMilliseconds: request.rebalanceTimeout.wireMilliseconds,
             classic: MemberSubscription.Classic(
                 sessionTimeoutMilliseconds: request.sessionTimeout.wireMilliseconds,
@@ -79,7 +79,8 @@ extension ModernGroup {
         offered.map(\.name).first { name in
             members.allSatisfy { memberID, member in
                 let protocols = member.subscription.classic?.protocols
-                return memberID == id || protocols?.contains { $0.name.hasBytes(of: name) } ?? true
+                let isOffered = protocols?.contains { $0.name.hasBytes(of: name) } ?? true
+                return isOffered || memberID == id
             }
         }
     }
@@ -235,7 +236,7 @@ extension ModernGroup {
         guard classicCount == members.count, state == .stable,
             members.values.allSatisfy({ $0.assignment.epoch == stamp.epoch && $0.knowsAssignment })
         else { return nil }
-        let ordered = members.sorted { $0.key < $1.key }
+        let ordered = members.sortedByKeyBytes()
         let offered = ordered.first?.value.subscription.classic?.protocols ?? []
         guard let name = commonProtocol(among: offered, without: "") else { return nil }
         let image = StoredClassicGroup(
@@ -308,7 +309,7 @@ extension MemberSubscription {
             rackID: read.rackId,
             clientID: member.clientID,
             clientHost: member.clientHost,
-            topics: Set(read.topics).sorted(),
+            topics: Set(read.topics).sortedByBytes(),
             rebalanceTimeoutMilliseconds: member.rebalanceTimeout.wireMilliseconds,
             classic: Classic(
                 sessionTimeoutMilliseconds: member.sessionTimeout.wireMilliseconds,

@@ -313,7 +313,7 @@ extension MemberSubscription {
         if let value = beat.instanceID { instanceID = value }
         if let value = beat.rackID { rackID = value }
         if let value = beat.rebalanceTimeoutMilliseconds { rebalanceTimeoutMilliseconds = value }
-        if let value = beat.topics { topics = Set(value).sorted() }
+        if let value = beat.topics { topics = Set(value).sortedByBytes() }
         if let value = beat.pattern { pattern = value.isEmpty ? nil : value }
         if let value = beat.assignor { assignor = value }
     }

@@ -73,7 +73,10 @@ struct AssignmentTask: Sendable {
     func run() -> Outcome {
         // Static members keep their places in this order when they come back under another id.
         let ordered = members.map { (key: $1.subscription.instanceID ?? $0, id: $0, member: $1) }
-            .sorted { ($0.key, $0.id) < ($1.key, $1.id) }.map(\.member)
+            .sorted { one, other in
+                if one.key.hasBytes(of: other.key) { return one.id.hasBytes(before: other.id) }
+                return one.key.hasBytes(before: other.key)
+            }.map(\.member)
         var places: [String: Int] = [:]
         for (place, topic) in topics.enumerated() { places[topic.name] = place }
         var matched: [[String?]: [Int]] = [:]
@@ -216,7 +219,7 @@ extension ModernGroup {
             let assigned = planning.topics.filter { planning.assigned[$0.id] != nil }
             changeShareTopics(adding: assigned, removing: [], context)
         }
-        for (memberID, var member) in changed.sorted(by: { $0.key < $1.key }) {
+        for (memberID, var member) in changed.sortedByKeyBytes() {
             member.target = outcome.targets[member.number] ?? []
             if member.isAway { member.releaseWhileAway() }
             put(member, as: memberID)

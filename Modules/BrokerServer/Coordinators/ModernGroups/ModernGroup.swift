@@ -132,8 +132,8 @@ struct ModernGroup: Sendable {
 
     /// The tombstones for all of its records.
     var tombstones: [ModernRecord] {
-        members.keys.sorted().flatMap { Self.tombstones(of: $0) }
-            + patterns.keys.sorted().map { .pattern($0, nil) }
+        members.keys.sortedByBytes().flatMap { Self.tombstones(of: $0) }
+            + patterns.keys.sortedByBytes().map { .pattern($0, nil) }
             + (kind == .share ? [.shareTopics(nil)] : []) + [.stamp(nil), .epoch(nil)]
     }
 
@@ -146,7 +146,7 @@ struct ModernGroup: Sendable {
     /// Lets time pass: takes members out that were silent or too slow, and returns them.
     mutating func expire(_ now: CoordinatorTime) -> [LateMember] {
         guard nextExpiry <= now.uptime else { return [] }
-        let expired = members.filter { $0.value.deadline <= now.uptime }.sorted { $0.key < $1.key }
+        let expired = members.filter { $0.value.deadline <= now.uptime }.sortedByKeyBytes()
         remove(expired.map(\.key), now)
         nextExpiry = members.values.map(\.deadline).min() ?? .distantFuture
         return expired.map { id, member in

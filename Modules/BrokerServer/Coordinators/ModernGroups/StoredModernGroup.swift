@@ -103,12 +103,12 @@ struct StoredModernGroup: Equatable, Sendable {
     /// The records that lead to this state, in order.
     var records: [ModernRecord] {
         var records: [ModernRecord] = [.epoch(epoch), .stamp(stamp)]
-        for member in subscriptions.keys.sorted() {
+        for member in subscriptions.keys.sortedByBytes() {
             records.append(.subscription(member: member, subscriptions[member]))
             if let target = targets[member] { records.append(.target(member: member, target)) }
             if let held = assignments[member] { records.append(.assignment(member: member, held)) }
         }
-        records += patterns.keys.sorted().map { .pattern($0, patterns[$0]) }
+        records += patterns.keys.sortedByBytes().map { .pattern($0, patterns[$0]) }
         if !shareTopics.isEmpty { records.append(.shareTopics(shareTopics)) }
         return records
     }
