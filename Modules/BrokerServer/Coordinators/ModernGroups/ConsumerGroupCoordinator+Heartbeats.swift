@@ -131,6 +131,9 @@ extension MemberHeartbeat {
                 "The ids of member, instance and rack have \(limit) bytes at most."
             } else if epoch < (instanceID == nil ? Self.leaving : Self.away) {
                 "This member cannot have the epoch \(epoch)."
+            } else if epoch == Self.joining, memberID.utf8.contains(where: { $0 >= 0x80 }) {
+                // Other texts are slow to hash, and a rebalance hashes all ids several times.
+                "The member id must be ASCII."
             } else if epoch == Self.joining, topics == nil, pattern == nil {
                 "A member that joins says what it subscribes to."
             } else {

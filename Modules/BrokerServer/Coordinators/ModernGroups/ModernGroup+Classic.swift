@@ -65,6 +65,10 @@ extension ModernGroup {
         guard names.allSatisfy({ $0.utf8.count <= ConsumerGroupSettings.nameBytesMax }) else {
             throw .invalidRequest
         }
+        // As in a heartbeat, a new id must be ASCII. The client then asks for one.
+        if request.memberID.utf8.contains(where: { $0 >= 0x80 }), members[request.memberID] == nil {
+            throw .unknownMemberID
+        }
         guard kind == .consumer, request.protocolType == Self.consumerProtocolType,
             request.protocols.count <= settings.protocolsMax,
             let read = request.protocols.first?.subscription,

@@ -148,6 +148,18 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the id of a new member is ASCII`() async throws {
+        let (broker, client) = try await start()
+        var request = Self.joining
+        request.memberId = "e\u{301}"
+        #expect(try await send(request, client).errorCode == KafkaError.invalidRequest.rawValue)
+        try await broker.stop()
+        let driver = ModernGroupDriver()
+        try driver.answer(ModernGroupDriver.joining("a"))
+        let joined = driver.join(driver.joinRequest(request.memberId))
+        #expect(joined?.error == KafkaError.unknownMemberID)
+    }
+
     @Test func `of names that Unicode takes for equal only one is a group`() async throws {
         let (broker, client) = try await start()
         let names: [(String, KafkaError)] = [
