@@ -169,7 +169,7 @@ extension Replica {
 
     /// Answers those whose entries have reached enough voters, and those for whom too few keep up.
     ///
-    /// - Parameter inSync: how many voters keep up, if the caller knows of some that answer but lag.
+    /// - Parameter inSync: how many voters keep up, if some of those that answer lag.
     public func answerCopied(inSync: Int = .max) {
         while let first = copying.first, case .copied(let count) = first.acknowledgement {
             let isHeld = isHeld(first.index, by: count)

@@ -2,9 +2,9 @@ import KafkaProtocol
 
 /// Limits how many requests a connection may have under way while many connections pipeline theirs.
 ///
-/// A request for a coordinator is cheap to dispatch and takes little memory. Its work is done later,
-/// in a queue in which clients do not take turns. This limit keeps that queue short. Produces are not
-/// counted, since many of them share one write.
+/// A request for a coordinator is cheap to dispatch and takes little memory. Its work is done
+/// later, in a queue in which clients do not take turns. This limit keeps that queue short.
+/// Produces are not counted, since many of them share one write.
 ///
 /// - Thread: the event loop of the connections.
 /// - Invariant: a connection that is held back has unanswered requests, so an answer wakes it.

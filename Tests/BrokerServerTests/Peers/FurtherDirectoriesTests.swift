@@ -56,7 +56,7 @@ import Testing
 
     @Test func `a shortage does not make a directory count as missing`() async throws {
         let there = try await make("/a")
-        files.failRead(times: 2, code: ENOMEM)
+        files.failRead(times: 1, code: ENOMEM)
         #expect(throws: FurtherDirectories.Failure.self) { try look(["/a"], known: [there]) }
         #expect(try look(["/a"], known: [there]).missing.isEmpty)
     }
