@@ -20,8 +20,9 @@ extension ControllerAccess {
         guard request.isLongChange else {
             return ask(order, for: requester, waiting: time, completion: completion)
         }
+        let turnMax = request.turnMax
         broker.ask(0) { first, answer in
-            first.askInTurn(order, for: requester, waiting: time, completion: answer)
+            first.askInTurn(order, for: requester, waiting: time, turnMax: turnMax, answer)
         } then: { (result: Result<Order.Response, Refusal>) in
             completion(result)
         }
@@ -29,19 +30,17 @@ extension ControllerAccess {
 }
 
 extension Broker {
-    /// A change that takes longer is most likely just waiting, as for the leaders of new topics.
-    static let longChangeTurn = TimeAmount.seconds(1)
-
     fileprivate func askInTurn<Order: InterBrokerRequest>(
         _ order: Order,
         for requester: Requester,
         waiting time: TimeAmount,
-        completion: @escaping (Result<Order.Response, Refusal>) -> Void
+        turnMax: TimeAmount,
+        _ completion: @escaping (Result<Order.Response, Refusal>) -> Void
     ) {
         guard let controllers else { preconditionFailure("only some shards have controllers") }
         let end = eventLoop.now + time
         shard.longChanges.run(for: requester.address ?? "", within: time.forTurn) { [self] done in
-            let turn = eventLoop.scheduleTask(in: Self.longChangeTurn) {}
+            let turn = eventLoop.scheduleTask(in: turnMax) {}
             turn.futureResult.assumeIsolated().whenComplete { _ in done() }
             controllers.ask(order, for: requester, waiting: max(.zero, end - eventLoop.now)) {
                 completion($0)
@@ -56,4 +55,9 @@ extension Broker {
 extension KafkaRequest {
     /// Whether it has about 4 KiB or more.
     fileprivate var isLongChange: Bool { memory >= 16 << 10 }
+
+    /// How long it keeps its turn at most: a second, and one more for each 64 KiB.
+    ///
+    /// A change that takes longer is most likely just waiting, as for the leaders of new topics.
+    fileprivate var turnMax: TimeAmount { .seconds(1 + Int64(memory / (256 << 10))) }
 }
