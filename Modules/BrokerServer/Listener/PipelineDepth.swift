@@ -17,7 +17,7 @@ struct PipelineDepth {
     /// So many requests of a connection may always be under way; Kafka allows one.
     static let ownMax = 8
     /// So many more may be under way for all connections of a shard together.
-    static let sharedMax = 10_000
+    static let sharedMax = 2_000
 
     private let shared: Shared
     private var count = 0
