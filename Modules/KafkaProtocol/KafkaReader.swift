@@ -138,9 +138,7 @@ public struct KafkaReader {
         guard let text = try? buffer.readUTF8ValidatedString(length: length),
             isCheapToCompare(text)
         else { throw .badText }
-        if text.utf8.contains(where: { $0 >= 0x80 }),
-            text.unicodeScalars.contains(where: Self.needsNormalizing)
-        {
+        if !text.utf8Span.isKnownASCII, text.unicodeScalars.contains(where: Self.needsNormalizing) {
             guard length <= slowTextBytesLeft else { throw .badText }
             slowTextBytesLeft -= length
         }
