@@ -56,15 +56,21 @@ extension Recovery {
     ) throws(RaftLogError) -> Payload {
         if let found = entry.found { return found }
         guard entry.row.length > 0 else { return .empty }
-        let (bytes, path) = try bytes(of: entry, wal, in: directory, files)
+        var (bytes, path) = try Self.bytes(of: entry, wal, in: directory, files)
         if entry.isDamaged {
             return Payload(bytes + [UInt8](repeating: 0, count: entry.row.length - bytes.count))
         }
-        guard Checksum.crc(bytes) == entry.row.payloadCRC else {
-            throw .damaged(path: path, reason: "entry \(entry.row.index) changed while read")
+        if Checksum.crc(bytes) != entry.row.payloadCRC {
+            // Nothing is given up before the disk itself was asked once more.
+            try? files.open(path, .read).forgetCached(entry.row.length, at: entry.position)
+            (bytes, path) = try Self.bytes(of: entry, wal, in: directory, files)
+            guard Checksum.crc(bytes) == entry.row.payloadCRC else {
+                throw .damaged(path: path, reason: "entry \(entry.row.index) changed while read")
+            }
         }
         return try SegmentReader.payload(of: entry.row, ByteBuffer(bytes: bytes), path)
     }
+
     private static func bytes(
         of entry: WALEntry,
         _ wal: [WALScanner.File],

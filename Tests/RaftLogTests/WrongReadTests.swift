@@ -62,6 +62,20 @@ import Testing
         #expect(SegmentReader.wholeBytes(of: ByteBuffer(bytes: bytes), rows) == rows[0].length)
     }
 
+    @Test func `a start asks the disk again for a payload that it copies`() throws {
+        let harness = try Harness(crashed())
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let row = try harness.directory.segments(store).row(at: 1)
+        // Any file with the payload can stand for the write-ahead log.
+        let path = try #require(harness.files.paths.first { $0.hasSuffix(".log") })
+        let file = try harness.files.open(path, .read)
+        let wal = [WALScanner.File(file: file, sequence: 1, bytes: try file.size())]
+        let entry = WALEntry(row: row, file: 0, position: row.position)
+        let whole = try Recovery.payload(of: entry, wal, in: "", harness.files).copyBytes()
+        harness.files.spoilCache(of: path, at: 70)
+        #expect(try Recovery.payload(of: entry, wal, in: "", harness.files).copyBytes() == whole)
+    }
+
     @Test func `a shortage is tried again, and cannot be passed over if it lasts`() throws {
         let files = Harness.newFiles()
         let (path, strict) = ("\(Harness.root)/a", StrictFiles(files))
