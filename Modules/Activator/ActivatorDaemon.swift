@@ -131,10 +131,9 @@ public final class ActivatorDaemon: Sendable {
 
     /// Begins to join the group; the brokers need not be there yet.
     @Sendable public func join() async throws {
-        let client = ClusterClient(
-            bootstrap: settings.bootstrap,
-            options: try settings.clientOptions()
-        )
+        var options = try settings.clientOptions()
+        options.tls?.filesRefused = { [logger] in LogLines.certificatesRefused($0, logger) }
+        let client = ClusterClient(bootstrap: settings.bootstrap, options: options)
         let (events, input) = AsyncStream.makeStream(of: ShareEvent.self)
         let consumer = await ShareConsumer(
             client,

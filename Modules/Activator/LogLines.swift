@@ -2,6 +2,7 @@ import KafkaClient
 import Logging
 import Settings
 import Systemd
+import TLS
 
 /// The activator's events; text, level and id stand here and nowhere else.
 enum LogLines {
@@ -18,6 +19,10 @@ enum LogLines {
             "cannot read messages, trying again: \(error)",
             metadata: ["message-id": "\(MessageID.messagesNotRead)"]
         )
+    }
+
+    static func certificatesRefused(_ error: TLSError, _ logger: Logger) {
+        logger.warning("the certificates stay as they were: \(error)")
     }
 
     static func earlierUnits(_ count: Int, _ logger: Logger) {

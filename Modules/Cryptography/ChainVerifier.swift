@@ -12,6 +12,8 @@ public final class ChainVerifier: Sendable {
         case trusted(intermediates: [[UInt8]])
         /// A key or a signature is weaker than RSA with 2048 bits.
         case weak
+        /// An authority above the certificate is out of date.
+        case authorityExpired
         /// Anything else is wrong.
         case untrusted
     }
@@ -56,6 +58,11 @@ public final class ChainVerifier: Sendable {
         else { return .untrusted }
         X509_VERIFY_PARAM_set_auth_level(rules, 2)
         guard X509_verify_cert(context) == 1, let chain = X509_STORE_CTX_get0_chain(context) else {
+            if X509_STORE_CTX_get_error(context) == X509_V_ERR_CERT_HAS_EXPIRED,
+                X509_STORE_CTX_get_error_depth(context) > 0
+            {
+                return .authorityExpired
+            }
             let weak = [
                 X509_V_ERR_EE_KEY_TOO_SMALL, X509_V_ERR_CA_KEY_TOO_SMALL, X509_V_ERR_CA_MD_TOO_WEAK,
             ]

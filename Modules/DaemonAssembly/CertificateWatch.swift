@@ -61,7 +61,7 @@ public final class CertificateWatch: Sendable {
         return changed
     }
 
-    /// Says what expires soon or has expired; to be called a few times a day.
+    /// Says what expires soon or has expired; to be called each minute.
     ///
     /// - Parameter now: seconds since 1970.
     public func look(at now: Int = time(nil)) {
@@ -94,8 +94,14 @@ public final class CertificateWatch: Sendable {
     /// The own certificate, and the authority that expires first.
     private static func certificates(of one: Watched) -> [(name: String, CertificateSummary)] {
         let authority = one.identity.authorities.min { $0.notAfter < $1.notAfter }
-        return [(one.name, one.identity.certificate)]
-            + (authority.map { [("\(one.name)_ca", $0)] } ?? [])
+        var own = one.identity.certificate
+        if let above = one.identity.limitingAuthority {
+            let note = " (ends with its authority \(above.commonName ?? above.subject))"
+            own.notAfter = above.notAfter
+            own.subject += note
+            own.commonName?.append(note)
+        }
+        return [(one.name, own)] + (authority.map { [("\(one.name)_ca", $0)] } ?? [])
     }
 
     /// Until the first certificate expires, in days, below 0 afterwards; nil without any.

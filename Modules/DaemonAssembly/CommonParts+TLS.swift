@@ -33,7 +33,7 @@ extension CommonParts {
                 let watch = Task { [certificates] in
                     while !Task.isCancelled {
                         certificates.look()
-                        try? await Task.sleep(for: .seconds(3_600))
+                        try? await Task.sleep(for: .seconds(60))
                     }
                 }
                 certificateTask.withLock { $0 = watch }

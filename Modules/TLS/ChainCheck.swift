@@ -39,6 +39,9 @@ final class ChainCheck {
             let detail = "the authority with the number \(listed), above \(subject)"
             objection = TLSHandshakeError(.certificateRevoked, detail: detail)
         case .weak: objection = TLSHandshakeError(.certificateWeak, detail: subject)
+        case .authorityExpired:
+            let detail = "an authority has expired, above \(subject)"
+            objection = TLSHandshakeError(.certificateUntrusted, detail: detail)
         case .untrusted: break
         }
         result.succeed(.failed)

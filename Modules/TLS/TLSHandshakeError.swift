@@ -98,7 +98,8 @@ extension TLSHandshakeError {
         let meaning = Self.meanings.first { text.contains($0.part) }?.reason ?? .other
         switch meaning {
         case .certificateUntrusted:
-            if let certificate, certificate.notAfter < now {
+            // libcrypto refuses a certificate in its last second already.
+            if let certificate, certificate.notAfter <= now {
                 self.init(.certificateExpired, detail: certificate.subject)
             } else if let certificate, certificate.notBefore > now {
                 self.init(.certificateNotYetValid, detail: certificate.subject)

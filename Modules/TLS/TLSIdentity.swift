@@ -24,7 +24,7 @@ public enum TLSMinimum: Hashable, Sendable {
 ///
 /// A reload replaces all of it at once, for the connections that begin afterwards.
 ///
-/// - Thread: any. What reads files must not run on an event loop.
+/// - Thread: any. What reads files must not run on an event loop that serves others.
 public final class TLSIdentity: Sendable {
     private let files: TLSFiles
     private let uri: String?
@@ -90,6 +90,11 @@ public final class TLSIdentity: Sendable {
         return true
     }
 
+    /// Reloads if certificate, key or authorities have changed; for clients, which nobody reloads.
+    public func refresh() throws(TLSError) {
+        if current.fingerprint.hasChanged { _ = try reload() }
+    }
+
     /// Sentences on what may be a mistake in the files that are in use.
     public var doubts: [String] { current.doubts(of: files) }
 
@@ -101,6 +106,28 @@ public final class TLSIdentity: Sendable {
             preconditionFailure("an identity has a certificate")
         }
         return CertificateSummary(own)
+    }
+
+    /// The authority above the own certificate that ends before it, and ends it too; else nil.
+    ///
+    /// Of several with one name, the one that ends last counts. A server looks only at the
+    /// intermediate authority that has signed for it: from there its clients may know other ways.
+    public var limitingAuthority: CertificateSummary? {
+        let chain: [CertificateSummary] = current.chain.map(CertificateSummary.init)
+        guard let own = chain.first else { return nil }
+        let isPeer = uri != nil
+        var known: [CertificateSummary] = chain.dropFirst().filter { !$0.isRoot }
+        if isPeer { known += authorities }
+        var level = [own]
+        var first = own
+        repeat {
+            let issuers = Set(level.map(\.issuer))
+            level = known.filter { issuers.contains($0.subject) }
+            known.removeAll { issuers.contains($0.subject) }
+            guard let last = level.max(by: { $0.notAfter < $1.notAfter }) else { break }
+            if last.notAfter < first.notAfter { first = last }
+        } while isPeer && !level.contains(where: \.isRoot)
+        return first == own ? nil : first
     }
 
     /// The authorities whose certificates are accepted; none if they are those of the system.

@@ -48,7 +48,7 @@ extension TLSMaterial {
 }
 
 extension CertificateSummary {
-    fileprivate var isRoot: Bool { subject == issuer }
+    var isRoot: Bool { subject == issuer }
 
     /// The common name counts where there is no other.
     fileprivate var hosts: [String] {

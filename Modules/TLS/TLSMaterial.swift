@@ -19,10 +19,13 @@ final class TLSMaterial: Sendable {
     let revoked: Set<String>
     /// nil where no authority is named.
     let verifier: ChainVerifier?
+    /// Taken before the files are read, so that a change meanwhile is not missed.
+    let fingerprint: FileFingerprint
     private let contexts = Mutex<[Purpose: NIOSSLContext]>([:])
 
     /// Reads the files of somebody with a certificate.
     init(_ files: TLSFiles) throws(TLSError) {
+        fingerprint = FileFingerprint([files.certificate, files.key, files.authorities])
         chain = try Self.certificates(files.certificate)
         let bytes = try SmallFile.read(files.key)
         guard let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) else {
@@ -40,6 +43,7 @@ final class TLSMaterial: Sendable {
 
     /// Reads the authorities of a client without a certificate.
     init(authorities path: String?) throws(TLSError) {
+        fingerprint = FileFingerprint([path])
         (chain, key, revoked) = ([], nil, [])
         (authorities, verifier) = try Self.trust(path)
     }

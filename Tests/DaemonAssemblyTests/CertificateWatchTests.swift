@@ -94,4 +94,14 @@ import Testing
         #expect(watch.reload() == ["server"])
         #expect(log.last("New connections")?.text.hasSuffix("certificate is the same") == true)
     }
+
+    @Test func `a peer certificate is said to end with its authority`() throws {
+        try make(days: 200)
+        let files = TLSFiles(certificate: path("crt"), key: path("key"), authorities: path("ca"))
+        let watch = CertificateWatch(logger: log.logger, metrics: metrics)
+        watch.add("peer", try TLSIdentity(files, uri: "martlet://broker/1"))
+        watch.look(at: Int(now) + 101 * 86_400)
+        let line = log.last("The peer certificate has expired 1 day ago")
+        #expect(line?.text.hasSuffix("CN=b1 (ends with its authority Example)") == true)
+    }
 }

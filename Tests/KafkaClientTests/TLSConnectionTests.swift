@@ -3,6 +3,7 @@ import Glibc
 import KafkaClient
 import Model
 import NIOCore
+import Synchronization
 import TLS
 import Testing
 
@@ -44,6 +45,10 @@ import Testing
         }
 
         func trust() throws -> TLSTrust { try TLSTrust(authorities: "\(path)/ca.crt") }
+    }
+
+    private final class Refusals: Sendable {
+        let all = Mutex<[TLSError]>([])
     }
 
     /// What a client says of a broker; nil if it can talk to it.
@@ -101,6 +106,42 @@ import Testing
         #expect(try await complaint(ClientTLS(folder.identity("alice")), broker) == nil)
         let without = try await complaint(ClientTLS(trusting: folder.trust()), broker)
         #expect(without?.description.contains("client certificate") == true, "\(without as Any)")
+        await broker.stop()
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `a new connection takes renewed files, unless they are wrong`() async throws {
+        let old = try Folder()
+        let new = try Folder()
+        let broker = try await FakeBroker.start(tls: new.identity("broker"), clients: .required)
+        let refusals = Refusals()
+        var tls = ClientTLS(try old.identity("alice"))
+        tls.filesRefused = { error in refusals.all.withLock { $0.append(error) } }
+        #expect(try await complaint(tls, broker) != nil)
+        _ = try new.identity("alice")
+        for name in ["ca.crt", "alice.crt", "alice.key"] {
+            let bytes = try SmallFile.read("\(new.path)/\(name)")
+            old.write(String(decoding: bytes, as: UTF8.self), name)
+        }
+        #expect(try await complaint(tls, broker) == nil)
+        old.write("half", "alice.key")
+        #expect(try await complaint(tls, broker) == nil)
+        #expect(try await complaint(tls, broker) == nil)
+        let told = refusals.all.withLock { $0 }
+        #expect(told == [TLSError.noKey(path: "\(old.path)/alice.key")])
+        await broker.stop()
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `a client without a certificate takes a new authority`() async throws {
+        let old = try Folder()
+        let new = try Folder()
+        let broker = try await FakeBroker.start(tls: new.identity("broker"))
+        let tls = ClientTLS(trusting: try old.trust())
+        #expect(try await complaint(tls, broker) != nil)
+        old.write(new.authority.certificate.pem, "ca.crt")
+        #expect(try await complaint(tls, broker) == nil)
+        withExtendedLifetime(old) {}
         await broker.stop()
     }
 }

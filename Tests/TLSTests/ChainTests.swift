@@ -42,7 +42,11 @@ import Testing
     }
 
     /// Clients and servers have to come to the same verdict.
-    private func expect(_ name: String, _ reason: TLSHandshakeError.Reason?) throws {
+    private func expect(
+        _ name: String,
+        _ reason: TLSHandshakeError.Reason?,
+        detail: String? = nil
+    ) throws {
         let judge = try folder.identity("judge", revoked: "revoked")
         let other = try folder.identity(name)
         for (calling, serving) in [(judge, other), (other, judge)] {
@@ -56,6 +60,7 @@ import Testing
             try finishHandshake(client, server, on: loop)
             let seen = (calling === judge ? client : server).recorder
             #expect(seen.failures.first?.reason == reason, "\(name)")
+            if let detail { #expect(seen.failures.first?.detail == detail) }
             #expect((seen.established != nil) == (reason == nil), "\(name)")
             loop.advanceTime(by: .minutes(1))
         }
@@ -138,5 +143,35 @@ import Testing
         try make("short", 1, by: "ca", bits: 1024)
         try expect("short", .certificateWeak)
         #expect(try folder.identity("short").doubts.count == 1)
+    }
+
+    @Test func `a certificate ends with the authorities above it`() throws {
+        try make("ca", 1, by: nil, "-days 5")
+        try make("between", 2, by: "ca", "-days 10")
+        try make("long", 3, by: "between", "-days 20")
+        try make("short", 4, by: "between", "-days 1")
+        func limit(_ name: String, uri: String?) throws -> String? {
+            try TLSIdentity(folder.files(name, revoked: nil), uri: uri).limitingAuthority?.subject
+        }
+        #expect(try limit("long", uri: nil) == "CN=between")
+        #expect(try limit("long", uri: "martlet://broker/1") == "CN=ca")
+        #expect(try limit("short", uri: "martlet://broker/1") == nil)
+    }
+
+    @Test func `a refusal says that an authority has expired`() throws {
+        let old = try CertificateAuthority(name: "old", validity: Validity(now: 86_400, days: 1))
+        try folder.write("revoked", "")
+        try folder.write("ca.crt", folder.authority.certificate.pem + old.certificate.pem)
+        try folder.make("judge")
+        try folder.make("b", by: old)
+        try expect("b", .certificateUntrusted, detail: "an authority has expired, above CN=b")
+    }
+
+    @Test func `a certificate that is refused in its last second has expired`() throws {
+        try folder.make("b")
+        let shown = try folder.identity("b").certificate
+        let refusal = TLSError.refused("CERTIFICATE_VERIFY_FAILED")
+        let error = TLSHandshakeError(refusal, certificate: shown, now: shown.notAfter)
+        #expect(error.reason == .certificateExpired)
     }
 }

@@ -15,6 +15,9 @@ struct ContextSecurity {
     /// - Throws: ``ToolFailure`` if a file cannot be read, or if nobody tells the password.
     func apply(to options: inout ClientOptions) throws {
         if let encryption = context.encryption { options.tls = try tls(encryption) }
+        options.tls?.filesRefused = { error in
+            Terminal.say("warning: the certificates stay as they were: \(error)")
+        }
         if let login = context.login { options.login = try read(login) }
         if Self.showsSecret(context) {
             Terminal.say(

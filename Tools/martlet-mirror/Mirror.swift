@@ -18,7 +18,8 @@ struct Mirror: ToolCommand {
               systemd-run --unit=mirror martlet mirror --from old-kafka:9092
 
             If the other cluster wants TLS or a user, a context of the client file names both: \
-            --from CONTEXT.
+            --from CONTEXT. If a certificate or a login is refused after the start, a mirror \
+            without --exit says so and tries again.
 
             Topics are created here as they are there: as many partitions, the same settings. \
             What is new there follows within half a minute: topics, partitions, settings. \
