@@ -52,6 +52,9 @@ struct BrokerTracker {
     /// Until when they are waited for: one that lives sends a heartbeat every second.
     var untoldDeadline: Duration { start + .seconds(2) }
 
+    /// Until when nobody is called silent, because this controller itself has stood still.
+    private var graceEnd = Duration.zero
+
     /// Counts the silence of all brokers from now on.
     init(silence: Duration, now: Duration) {
         self.silence = max(silence, Self.silenceMin)
@@ -160,7 +163,15 @@ struct BrokerTracker {
 
     /// The brokers that count as online and have been silent for too long.
     func silent(in metadata: ClusterMetadata, at now: Duration) -> [BrokerRun] {
-        metadata.onlineBrokers.filter { !isAlive($0.id, at: now) }.map { BrokerRun($0) }
+        guard now >= graceEnd else { return [] }
+        return metadata.onlineBrokers.filter { !isAlive($0.id, at: now) }.map { BrokerRun($0) }
+    }
+
+    /// Gives brokers three seconds to be heard, if the controller's tick comes very late.
+    ///
+    /// That time is never extended, so a controller that is always late still finds dead brokers.
+    mutating func noteTick(at now: Duration, after former: Duration) {
+        if now - former > .seconds(1), former >= graceEnd { graceEnd = now + .seconds(3) }
     }
 
     /// Whether a broker's digest differs from the digest of the replicas that the metadata say it

@@ -16,7 +16,7 @@ extension ClusterController {
         var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
         var results: [CreatedTopic] = []
         var seen: Set<String> = []
-        let doubled = request.topics.filter { !seen.insert($0.name).inserted }.map(\.name)
+        let doubled = Set(request.topics.filter { !seen.insert($0.name).inserted }.map(\.name))
         topicRequestCount += 1
         for topic in request.topics {
             do throws(RequestFailure) {
@@ -225,6 +225,12 @@ extension ClusterController {
                 throw RequestFailure(
                     isByID ? .unknownTopicID : .unknownTopicOrPartition,
                     "This server does not host this topic."
+                )
+            }
+            if let meant = reference.topicID, meant != topic.topicID {
+                throw RequestFailure(
+                    .requestTimedOut,
+                    "Another topic has taken this name meanwhile; it was not deleted."
                 )
             }
             guard force || !topic.name.isInternal else {

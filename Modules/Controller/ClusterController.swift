@@ -163,15 +163,19 @@ public actor ClusterController {
             group.addTask {
                 for await event in events { await self.handle(event) }
             }
-            group.addTask {
-                while !Task.isCancelled {
-                    await self.tick()
-                    try? await self.clock.sleep(for: Self.tickInterval)
-                }
-            }
+            group.addTask { await self.keepTicking() }
             await group.waitForAll()
         }
         endLeadership()
+    }
+
+    private func keepTicking() async {
+        while !Task.isCancelled {
+            let former = clock.now
+            tick()
+            try? await clock.sleep(for: Self.tickInterval)
+            leaderState?.tracker.noteTick(at: clock.now, after: former)
+        }
     }
 
     /// Does nothing.

@@ -66,7 +66,7 @@ public final class MetadataStore: Sendable {
         /// The oldest version first.
         var pages: [(version: MetadataVersion, texts: [String])] = []
 
-        /// The controllers of the settings, and those that were learned and not removed since.
+        /// The configured controllers, and the initial and learned ones that still count.
         var furtherTargets: [InterBrokerTarget] {
             let places = learned.filter { !RemovalWatch.isGone($0.node, metadata) }
             let targets = places.map { InterBrokerTarget(id: $0.node.owner, address: $0.address) }
@@ -185,7 +185,7 @@ public final class MetadataStore: Sendable {
         }
     }
 
-    /// All known controllers in order of numbers, from the metadata and from the settings.
+    /// All known controllers in order of numbers: from metadata, settings and other members.
     public var controllers: [InterBrokerTarget] {
         state.withLock { state in
             var targets = state.metadata.controllerTargets

@@ -39,6 +39,13 @@ public enum RecoveredController {
         return true
     }
 
+    /// Whether the writing of a directory was cut short; blocks.
+    ///
+    /// It may have the cluster's id and none of its metadata, so no controller may start on it.
+    public static func isUnfinished(_ path: String, files: any FileStore) -> Bool {
+        (try? files.kind(of: "\(path)/\(LogDirectory.unfinishedName)")) == .file
+    }
+
     /// Writes the directory, which must be empty; returns when everything is durable.
     ///
     /// - Parameter epoch: the newest controller epoch that any broker has seen.
@@ -58,6 +65,9 @@ public enum RecoveredController {
             reader.stop()
         }
         do {
+            let mark = "\(path)/\(LogDirectory.unfinishedName)"
+            try files.open(mark, .create).sync()
+            try files.syncDirectory(path)
             var options = RaftLogOptions()
             options.walFileBytes = 8 << 20
             options.walFilesMax = 2
@@ -85,6 +95,8 @@ public enum RecoveredController {
             let write = try install(seed, node, term, in: directory)
             try await done { directory.submit([write], completion: $0) }
             try await done { directory.close(completion: $0) }
+            try files.remove(mark)
+            try files.syncDirectory(path)
         } catch {
             throw .storage("\(error)")
         }

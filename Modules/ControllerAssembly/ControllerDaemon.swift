@@ -67,6 +67,9 @@ public final class ControllerDaemon: Sendable {
     /// Opens the data directory and starts the Raft group of the metadata, if it is there.
     public func recover() async throws {
         try common.makeDataDirectory()
+        if RecoveredController.isUnfinished(settings.dataDirectory, files: common.files) {
+            throw DaemonFailure(status: .storage, reason: "a recovery was cut short: \(recovery)")
+        }
         let loop = common.group.next()
         let parts = try await loop.submit { [self] in try open(loop) }.get()
         recovered.set(parts)

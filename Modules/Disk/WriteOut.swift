@@ -17,7 +17,9 @@ enum WriteOut {
     private static let write: UInt32 = 2
     private static let waitBefore: UInt32 = 1
 
-    /// Takes a failure away from later syncs: a wait for one byte hears that of the whole file.
+    /// Keeps later syncs from reporting an earlier failed write.
+    ///
+    /// The kernel reports it to this call instead, wherever in the file it has happened.
     static func dismissFailure(_ file: Int32) { _ = call?(file, 0, 1, waitBefore) }
 
     /// - Parameter end: nil for the end of the file.

@@ -450,6 +450,13 @@ enum LogLines {
         )
     }
 
+    static func snapshotNotSaved(_ replica: Replica, _ reason: String, _ logger: Logger) {
+        logger.error(
+            "Raft group \(replica.id) cannot save a snapshot: \(reason)",
+            metadata: metadata(replica)
+        )
+    }
+
     static func writeFailed(_ error: any Error, _ logger: Logger) {
         logger.critical(
             "The write-ahead log failed and nothing more is acknowledged: \(error)",

@@ -424,7 +424,7 @@ extension RaftManager {
                     // A snapshot takes long to make, and the cause of the failure will last a
                     // while.
                     replica.nextSnapshotTick = replica.manager.ticks + Replica.snapshotPauseTicks
-                    replica.readFailed(error)
+                    replica.snapshotFailed(error)
                 } else {
                     replica.snapshotIndex = index
                 }

@@ -15,6 +15,18 @@ extension Replica {
     /// So long no further snapshot is taken when one could not be saved.
     static let snapshotPauseTicks: UInt64 = 100
 
+    /// Says why a snapshot was not saved, and sees to damage that was found on the way.
+    func snapshotFailed(_ error: RaftLogError) {
+        guard !isStopped else { return }
+        switch error {
+        case .disk: LogLines.snapshotNotSaved(self, "\(error)", manager.logger)
+        // On a full disk, entries wait in the write-ahead log.
+        case .outOfRange:
+            LogLines.snapshotNotSaved(self, "its last entry is in no segment yet", manager.logger)
+        default: readFailed(error)
+        }
+    }
+
     /// Goes on from a state that the leader has sent.
     func restore(_ snapshot: Snapshot) throws(RaftLogError) {
         let index = snapshot.metadata.index

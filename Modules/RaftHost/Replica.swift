@@ -62,7 +62,7 @@ public final class Replica {
     var durable: LogIndex
     /// An entry that was committed without this leader's disk, and the tick that first saw that.
     var unstored: (index: LogIndex, since: UInt64)?
-    /// The last applied entry while later ones wait for that, and the tick that first saw it.
+    /// While committed entries wait to be applied: the last applied one, and since which tick.
     var stall: (applied: LogIndex, since: UInt64)?
     /// The empty entry with which this replica began to lead; it is confirmed once that is applied.
     var firstIndexOfLeadership: LogIndex = 0

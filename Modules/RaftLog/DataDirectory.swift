@@ -87,6 +87,7 @@ struct DataDirectory: Equatable, Sendable {
     ) throws(RaftLogError) -> DataDirectory {
         let ours: Set = [
             "wal", "partitions", "checkpoint.a", "checkpoint.b", name + ".tmp", DiskReserve.name,
+            LogDirectory.unfinishedName,
         ]
         let names = try reading { () throws(DiskError) in try files.list(root) }
         guard names.allSatisfy({ ours.contains($0) || $0 == "lost+found" }) else {
@@ -123,6 +124,9 @@ struct DataDirectory: Equatable, Sendable {
 }
 
 extension LogDirectory {
+    /// The name of an empty file that a tool keeps in a new directory until it has filled it.
+    public static let unfinishedName = "unfinished"
+
     /// The id of the data directory at a path; nil if there is none.
     ///
     /// It may be in use by another process. Blocks.

@@ -201,7 +201,7 @@ extension LogDirectory {
             if stored == nil {
                 reason = "its row was wrong"
             } else if row.flags.contains(.damaged) {
-                reason = "its row said that it is damaged, and it is not"
+                reason = "its row was wrongly marked as damaged"
             } else if !reader.isHeaderRight(before: index, chain, in: span) {
                 reason = "the header of its segment was wrong"
             } else {

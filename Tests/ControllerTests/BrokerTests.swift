@@ -83,6 +83,18 @@ import Testing
         #expect(world.log.store.metadata.onlineBrokers.count == 3)
     }
 
+    @Test func `a controller that has stood still waits for heartbeats, but once`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        let metadata = world.log.store.metadata
+        var tracker = BrokerTracker(silence: .seconds(3), now: .zero)
+        tracker.noteTick(at: .seconds(14), after: .zero)
+        #expect(tracker.silent(in: metadata, at: .seconds(14)).isEmpty)
+        tracker.heard(1, at: .seconds(15))
+        tracker.noteTick(at: .seconds(17), after: .seconds(14))
+        #expect(tracker.silent(in: metadata, at: .seconds(17)).map(\.broker) == [2, 3])
+    }
+
     @Test func `a broker that is silent for three seconds is offline until it is heard again`()
         async throws
     {

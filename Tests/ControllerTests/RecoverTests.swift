@@ -264,5 +264,28 @@ import Testing
         #expect(read.topics == metadata.topics && read.brokers == metadata.brokers)
         #expect(hard.commit.rawValue == read.version.rawValue)
         #expect(read.controllerReplicas.first?.directoryID == directory.directoryID)
+        #expect(!RecoveredController.isUnfinished("/seed", files: files))
+    }
+
+    @Test func `a directory whose seeding has failed is known as unfinished`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        try await world.settle { world.log.store.metadata.clusterID != nil }
+        let metadata = world.log.store.metadata
+        let files = MemoryFiles()
+        try files.makeDirectories("/seed")
+        files.fail(.sync, path: ".snapshot")
+        await #expect(throws: RecoveredController.Failure.self) {
+            try await RecoveredController.write(
+                metadata,
+                after: 9,
+                for: 2,
+                at: "new:9190",
+                in: "/seed",
+                files: files
+            )
+        }
+        files.restart(after: .everythingUnsynced)
+        #expect(RecoveredController.isUnfinished("/seed", files: files))
     }
 }

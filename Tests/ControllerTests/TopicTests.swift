@@ -146,6 +146,21 @@ import Testing
         #expect(try await world.createTopic("single", replicas: 1).errorCode == 0)
     }
 
+    @Test func `a late deletion spares the next topic of that name`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        let controller = world.controller
+        let first = try await world.createTopic("orders")
+        let request = ControllerDeleteTopicsRequest(
+            topics: [TopicReference(name: "orders", topicID: first.topicID)]
+        )
+        _ = try await world.whileTicking { try await controller.deleteTopics(request) }
+        #expect(try await world.createTopic("orders").errorCode == 0)
+        let late = try await world.whileTicking { try await controller.deleteTopics(request) }
+        #expect(late.topics.map(\.errorCode) == [7])
+        #expect(world.log.store.metadata.topics.count == 1)
+    }
+
     @Test func `the cluster's own topics are deleted only by force`() async throws {
         let world = await World()
         try await world.registerAll()

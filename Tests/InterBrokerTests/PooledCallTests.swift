@@ -41,6 +41,20 @@ import Testing
         )
     }
 
+    @Test func `the kernel sends a request again only for a limited time`() async throws {
+        try await Peers.with { peers in
+            let connections = KeptConnections()
+            _ = try await communicator(peers, connections).send(Peers.stop(7), to: peers.target)
+            try await eventually("it waits") { connections.count == 1 }
+            let key = KeptConnections.Key(target: peers.target, role: .broker)
+            let used = try #require(await connections.take(key, until: .now() + .seconds(60)))
+            defer { used.close() }
+            let userTimeout = NIOBSDSocket.Option(rawValue: 18)
+            let milliseconds = try await used.channel.getOption(.tcpOption(userTimeout)).get()
+            #expect(milliseconds >= 3_000)
+        }
+    }
+
     @Test func `calls one after the other share a connection, and calls at once do not`()
         async throws
     {

@@ -1,5 +1,6 @@
 import Disk
 import Glibc
+import LogCapture
 import Model
 import Raft
 import RaftLog
@@ -119,6 +120,8 @@ import Testing
         #expect(takes(moreThan: 2, ticks: 100))
         #expect(host.files.paths.contains { $0.hasSuffix(".snapshot") })
         #expect(host.failure == nil)
+        #expect(host.log.texts.contains { $0.contains("cannot save a snapshot") })
+        #expect(!host.log.texts.contains { $0.contains("cannot read its log") })
     }
 
     @Test func `a busy group saves its state once a second, and before it rests`() throws {

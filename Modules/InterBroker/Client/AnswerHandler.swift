@@ -1,3 +1,4 @@
+import Glibc
 import InterBrokerProtocol
 import NIOCore
 import TLS
@@ -159,6 +160,11 @@ final class AnswerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if isProven, (error as? IOError)?.errnoCode == ETIMEDOUT {
+            // The peer is silent, which says nothing about its TLS.
+            fail(.deadlineExceeded(address: address))
+            return context.close(promise: nil)
+        }
         let handshake = error as? TLSHandshakeError
         noteEnd(handshake)
         if !isProven {

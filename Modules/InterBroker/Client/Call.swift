@@ -120,6 +120,7 @@ private func connectInTurn(
         let deadline = NIODeadline.now() + TimeAmount(options.deadline)
         let connection = try await connect(to: target, for: type, as: caller.role, options)
         connection.expire(at: deadline)
+        connection.limitResending(to: max(options.connectTimeout, .seconds(3)))
         return connection
     }
     guard options.tls != nil, let turns = caller.turns else { return try await open() }

@@ -192,6 +192,21 @@ public struct BrokerConnection: Sendable {
         }
     }
 
+    /// Lets the kernel end the connection when bytes are not acknowledged for so long.
+    ///
+    /// Otherwise it sends them again and again, even after a close. A request could then take
+    /// effect long after its client has given up, and undo what that has done since.
+    func limitResending(to time: Duration) {
+        let channel = channel
+        let milliseconds = SocketOptionValue(clamping: TimeAmount(time).nanoseconds / 1_000_000)
+        channel.eventLoop.execute {
+            guard let options = channel.syncOptions else { return }
+            // Linux's `TCP_USER_TIMEOUT`.
+            let name = NIOBSDSocket.Option(rawValue: 18)
+            try? options.setOption(.tcpOption(name), value: milliseconds)
+        }
+    }
+
     /// Sends a request; the future gets the JSON of its answer.
     ///
     /// Answers come in the order of the requests.

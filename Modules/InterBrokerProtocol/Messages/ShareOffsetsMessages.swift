@@ -18,7 +18,9 @@ public struct ShareOffsetQuestion: Codable, Equatable, Sendable {
     public var shareGroup: String
     /// What is wanted.
     public var action: Action
-    /// Where the share group is to go on; nil unless it is altered.
+    /// Where the share group is to go on, if it is altered.
+    ///
+    /// In a question that only describes, 0 says that it will begin with the earliest record.
     public var offset: Int64?
     /// In a question to the share group's coordinator: the Raft group of a partition in which the
     /// share group is about to begin.

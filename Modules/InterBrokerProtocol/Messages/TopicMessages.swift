@@ -189,6 +189,8 @@ public struct ControllerDeleteTopicsRequest: InterBrokerRequest {
 }
 
 /// A topic, named by name or by id.
+///
+/// If both are given, both must fit; older releases look only at the name then.
 public struct TopicReference: Codable, Equatable, Sendable {
     /// Its name.
     public var name: String?

@@ -39,7 +39,7 @@ final class PeerStream {
     /// Where snapshots were sent on this stream: if it is lost, their senders are told, who else
     /// wait for `snapshotTicksMax`.
     private var snapshots: [RaftGroupID: Message] = [:]
-    /// Then all are forgotten: a stream learns neither of arrivals nor of deleted groups.
+    /// At this size the list is emptied: a stream hears neither of arrivals nor of deleted groups.
     private static let snapshotsMax = 4_096
     /// Whether the failure of this time is in the log already.
     private var isFailureLogged = false
