@@ -27,3 +27,17 @@ public enum KafkaCodecError: Error, Equatable, Sendable {
     /// There are more elements than the reader was told to read.
     case tooManyItems
 }
+
+extension KafkaCodecError {
+    /// What is wrong, in words for a log.
+    public var explanation: String {
+        switch self {
+        case .truncated: "it ends in the middle of a field"
+        case .badLength: "a length is negative, or a field that is needed is null"
+        case .badVarint: "a number has more than 32 bits"
+        case .badText: "a text is not UTF-8, or is beyond the limits for names and notes"
+        case .trailingBytes: "bytes follow its last field"
+        case .tooManyItems: "it has too many elements"
+        }
+    }
+}

@@ -168,6 +168,7 @@ public struct KafkaReader {
     private static let marksInRowMax = 30
 
     private mutating func isCheapToCompare(_ text: String) -> Bool {
+        if text.utf8Span.isKnownASCII { return true }
         // A mark takes two bytes at least.
         guard text.utf8.count > 2 * Self.marksInRowMax else { return true }
         var count = 0

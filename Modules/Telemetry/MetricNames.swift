@@ -362,7 +362,7 @@ extension MetricName {
         .gauge,
         """
         1 while a broker needs attention, by kind: groups, transactional_ids, share_groups, \
-        delayed_messages and connections lack room; compaction fails; damaged_data; \
+        delayed_messages, connections and client_memory lack room; compaction fails; damaged_data; \
         missing_directory; older_controllers; hanging_reads; hanging_writes; lost_state; \
         lost_records; stalled_copy; other_members; internal_topic; a certificate has expired. \
         Controllers have only hanging_writes and hanging_reads, which includes reads that fail.

@@ -53,11 +53,11 @@ extension Broker {
 }
 
 extension KafkaRequest {
-    /// Whether it has about 4 KiB or more.
+    /// Whether it has 4 KiB or more; `memory` is four times its size.
     fileprivate var isLongChange: Bool { memory >= 16 << 10 }
 
-    /// How long it keeps its turn at most: a second, and one more for each 64 KiB.
+    /// How long it keeps its turn at most: 50 ms, and a second more for each 64 KiB.
     ///
     /// A change that takes longer is most likely just waiting, as for the leaders of new topics.
-    fileprivate var turnMax: TimeAmount { .seconds(1 + Int64(memory / (256 << 10))) }
+    fileprivate var turnMax: TimeAmount { .milliseconds(50 + Int64(memory) * 1_000 / (256 << 10)) }
 }

@@ -1,4 +1,14 @@
 extension String {
+    /// Whether two texts are the same byte for byte, which is how Kafka compares them.
+    ///
+    /// Beyond ASCII `==` brings both into Unicode's normal form, and a client can make that slow.
+    func hasBytes(of other: String) -> Bool {
+        guard utf8.count == other.utf8.count else { return false }
+        if utf8Span.isKnownASCII, other.utf8Span.isKnownASCII { return self == other }
+        var (mine, theirs) = (self, other)
+        return mine.withUTF8 { one in theirs.withUTF8 { one.elementsEqual($0) } }
+    }
+
     /// Whether this text comes before another one, byte for byte.
     ///
     /// Sort names that clients choose with this. Beyond ASCII `<` normalizes both texts, which can

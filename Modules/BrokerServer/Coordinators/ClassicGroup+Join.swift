@@ -191,7 +191,8 @@ extension ClassicGroup {
                 rebalanceTimeout: request.rebalanceTimeout,
                 protocols: request.protocols,
                 join: ticket,
-                deadline: deadline
+                deadline: deadline,
+                connection: request.connection
             )
         )
         schedule(deadline)
@@ -215,6 +216,7 @@ extension ClassicGroup {
         answerJoin(member, stale)
         members[member].clientID = request.clientID
         members[member].clientHost = request.clientHost
+        members[member].connection = request.connection
         members[member].sessionTimeout = request.sessionTimeout
         members[member].rebalanceTimeout = request.rebalanceTimeout
         members[member].protocols = request.protocols
@@ -258,6 +260,10 @@ extension ClassicGroup {
         _ now: CoordinatorTime
     ) {
         let old = members[member]
+        // A late join would fence the very client that has sent it.
+        guard request.connection >= old.connection else {
+            return refuse(request, ticket, .coordinatorLoadInProgress)
+        }
         let oldLeader = leader
         answerJoin(member, JoinAnswer(error: .fencedInstanceID, memberID: old.id))
         answerSync(member, SyncAnswer(error: .fencedInstanceID))

@@ -237,15 +237,3 @@ extension TimeAmount {
     /// Whole milliseconds as Kafka's 32-bit field.
     var wireMilliseconds: Int32 { Int32(clamping: nanoseconds / 1_000_000) }
 }
-
-extension String {
-    /// Whether two texts are the same byte for byte, which is how Kafka compares them.
-    ///
-    /// Beyond ASCII `==` brings both into Unicode's normal form, and a client can make that slow.
-    func hasBytes(of other: String) -> Bool {
-        guard utf8.count == other.utf8.count else { return false }
-        if utf8Span.isKnownASCII, other.utf8Span.isKnownASCII { return self == other }
-        var (mine, theirs) = (self, other)
-        return mine.withUTF8 { one in theirs.withUTF8 { one.elementsEqual($0) } }
-    }
-}

@@ -17,7 +17,8 @@ extension ConsumerGroupCoordinator {
             instanceID: request.groupInstanceId,
             generation: request.generationIdOrMemberEpoch,
             understandsMissingGroup: transaction == nil && client.apiVersion >= 9,
-            isTransactional: transaction != nil
+            isTransactional: transaction != nil,
+            connection: client.connection
         )
         let offsets = offsets(in: request)
         /// Puts the results of the offsets that were tried back between those that were not.

@@ -1,3 +1,5 @@
+import NIOCore
+
 /// Who sent a group request, and in which version of the API.
 struct CoordinatorClient: Sendable {
     /// The version of the API in which the request came, and its answer goes.
@@ -6,4 +8,6 @@ struct CoordinatorClient: Sendable {
     var clientID: String
     /// The client's address, as Kafka prints it: `/127.0.0.1`.
     var clientHost: String
+    /// Since when its connection is trusted: see `ConnectionTrust`.
+    var connection = NIODeadline.distantPast
 }

@@ -23,6 +23,8 @@ struct Committer: Equatable, Sendable {
     var understandsMissingGroup = false
     /// Whether the offsets are part of a transaction (TxnOffsetCommit).
     var isTransactional = false
+    /// `trustedSince` of the request; nil if it has no connection.
+    var connection: NIODeadline?
 }
 
 /// The transaction in which offsets are committed.
@@ -58,6 +60,9 @@ extension OffsetsPartition {
         func refuse(_ error: KafkaError) { completion(offsets.map { _ in error }) }
         if let error = refusal(of: committer, in: id, offsets) { return refuse(error) }
         guard let transaction, !offsets.isEmpty else {
+            guard admit(offsets, of: id, by: committer) else {
+                return refuse(.coordinatorLoadInProgress)
+            }
             return write(offsets, of: id, completion: completion)
         }
         guard let log else { return refuse(.notCoordinator) }
@@ -66,6 +71,9 @@ extension OffsetsPartition {
             // Meanwhile the group may have gone on without this member.
             if let error = error ?? self.refusal(of: committer, in: id, offsets) {
                 return refuse(error)
+            }
+            guard self.admit(offsets, of: id, by: committer, in: transaction) else {
+                return refuse(.coordinatorLoadInProgress)
             }
             self.write(offsets, of: id, in: transaction, completion: completion)
         }

@@ -275,7 +275,7 @@ extension DelayService {
 
     /// Tells of messages that are due and cannot be read.
     func tellOfUnread(_ count: Int, lost: Int, in partition: Partition, _ error: RaftLogError) {
-        // The line that said that they wait must not keep a loss from being told.
+        // A loss is always logged, even if the budget for such lines is used up.
         guard let unlogged = lines.take(.unread) ?? (lost > 0 ? 0 : nil) else { return }
         let fate = lost > 0 ? "\(lost) of them are lost: there is no other copy" : "they wait"
         logger.error(

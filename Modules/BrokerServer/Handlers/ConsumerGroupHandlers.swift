@@ -119,6 +119,11 @@ enum ConsumerGroupHandlers {
         ask(body, of: body.groupId, broker, request) {
             $0.offsetCommit($1, $2, in: transaction, answer: $3)
         } then: { (response: OffsetCommitResponse) in
+            let again = KafkaError.coordinatorLoadInProgress.rawValue
+            let mayBeLate = response.topics.contains { topic in
+                topic.partitions.contains { $0.errorCode == again }
+            }
+            if mayBeLate { request.expectAgain() }
             var response = response
             response.topics += refused
             answer(response)
@@ -294,6 +299,7 @@ enum ConsumerGroupHandlers {
         var (isAnswered, released) = (false, 0)
         ask(body, of: group, broker, request, handle) { [waiting] response in
             isAnswered = true
+            waiting.expectAgain(after: response.errorCode)
             // The answer gives all of it back.
             waiting.connection.reserve(released)
             waiting.answer { response.write(to: &$0, version: waiting.version) }
@@ -337,8 +343,16 @@ extension CoordinatorClient {
         self.init(
             apiVersion: request.version,
             clientID: request.clientID,
-            clientHost: "/\(request.connection.peer)"
+            clientHost: "/\(request.connection.peer)",
+            connection: request.trustedSince
         )
+    }
+}
+
+extension KafkaRequest {
+    /// Notes an answer to a member: if it asks again here, it has not given this connection up.
+    func expectAgain(after code: Int16) {
+        if code == KafkaError.coordinatorLoadInProgress.rawValue { expectAgain() }
     }
 }
 

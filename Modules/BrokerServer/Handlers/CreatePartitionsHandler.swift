@@ -13,10 +13,7 @@ enum CreatePartitionsHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try CreatePartitionsRequest(
-            reading: &reader,
-            version: request.version
-        )
+        let body = try CreatePartitionsRequest(reading: &reader, version: request.version)
         let counts = Dictionary(body.topics.map { ($0.name, 1) }, uniquingKeysWith: +)
         var refused: [String: NamedResult] = [:]
         var topics = body.topics.filter { topic in
@@ -32,9 +29,7 @@ enum CreatePartitionsHandler {
             return counts[topic.name] == 1
         }
         if !body.validateOnly {
-            let allowed = request.allowedMutations(topics) { topic in
-                Int(topic.count) - Int(broker.metadata.partitionCount(of: topic.name) ?? .max)
-            }
+            let allowed = request.allowedMutations(topics) { cost(of: $0, broker) }
             for topic in topics[allowed...] {
                 refused[topic.name] = NamedResult(
                     name: topic.name,
@@ -48,6 +43,7 @@ enum CreatePartitionsHandler {
             return answer(request, body, refused)
         }
         let timeout = TimeAmount.timeout(body.timeoutMs)
+        let costs: [Int] = body.validateOnly ? [] : topics.map { cost(of: $0, broker) }
         let order = ControllerCreatePartitionsRequest(
             topics: topics.map { increase($0, broker) },
             validateOnly: body.validateOnly,
@@ -64,6 +60,10 @@ enum CreatePartitionsHandler {
                 answer(request, body, byName(results, refused))
             case .success(let response):
                 let results = byName(response.topics, refused)
+                for (topic, count) in zip(topics, costs) {
+                    let code = results[topic.name]?.errorCode ?? 0
+                    request.refundMutations(count, ifRefusedWith: code)
+                }
                 let grown = topics.filter { results[$0.name]?.errorCode == 0 }
                 guard !body.validateOnly, !grown.isEmpty else {
                     return answer(request, body, results)
@@ -75,6 +75,11 @@ enum CreatePartitionsHandler {
                 )
             }
         }
+    }
+
+    /// How many partitions count for the quota; 0 or less if none would be added.
+    private static func cost(of topic: Topic, _ broker: Broker) -> Int {
+        Int(topic.count) - Int(broker.metadata.partitionCount(of: topic.name) ?? .max)
     }
 
     /// Whether a topic has so many partitions, and all have leaders; or whether it has gone.

@@ -11,6 +11,7 @@ enum ModernGroupHandlers {
     ) throws(KafkaCodecError) {
         let body = try ConsumerGroupHeartbeatRequest(reading: &reader, version: request.version)
         func answer(_ response: ConsumerGroupHeartbeatResponse) {
+            request.expectAgain(after: response.errorCode)
             request.answer { response.write(to: &$0, version: request.version) }
         }
         let topics = body.subscribedTopicNames

@@ -166,7 +166,9 @@ extension OffsetFetchResponse {
             return one
         }
         // Version 1 has no error for the whole answer, so each partition carries it.
-        guard version < 2, errorCode != 0 else { return }
+        // aiokafka 0.14 looks only there in versions 2 and 3, too. It takes Kafka's empty list for
+        // "nothing is committed", and skips to the end.
+        guard version < 4, errorCode != 0 else { return }
         topics = (request.topics ?? []).map { topic in
             var one = OffsetFetchResponseTopic()
             one.name = topic.name

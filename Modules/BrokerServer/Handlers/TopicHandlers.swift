@@ -23,6 +23,7 @@ enum TopicHandlers {
         // A trial can be repeated without end, and its answer is a hundred times as long as it is.
         if body.validateOnly { request.connection.holdBack(behind: request) }
         let timeout = TimeAmount.timeout(body.timeoutMs)
+        let costs: [Int] = body.validateOnly ? [] : topics.map { cost(of: $0, broker) }
         let order = ControllerCreateTopicsRequest(
             topics: topics,
             validateOnly: body.validateOnly,
@@ -40,6 +41,10 @@ enum TopicHandlers {
                     response.topics.map { ($0.name, $0) },
                     uniquingKeysWith: { $1 }
                 )
+                for (topic, count) in zip(topics, costs) {
+                    let code = created[topic.name]?.errorCode ?? 0
+                    request.refundMutations(count, ifRefusedWith: code)
+                }
                 let names = response.topics.filter { $0.errorCode == 0 }.map(\.name)
                 guard !body.validateOnly, !names.isEmpty else {
                     return answer(broker, request, body, refused, created)
@@ -84,16 +89,18 @@ enum TopicHandlers {
         }
         topics.removeAll { refused[$0.name] != nil }
         if !body.validateOnly {
-            // What exists already is refused, and costs nothing.
-            let allowed = request.allowedMutations(topics) {
-                broker.metadata.partitionCount(of: $0.name) == nil ? Int($0.partitions) : 0
-            }
+            let allowed = request.allowedMutations(topics) { cost(of: $0, broker) }
             for topic in topics[allowed...] {
                 refused[topic.name] = (.throttlingQuotaExceeded, KafkaRequest.mutationRefusal)
             }
             topics.removeSubrange(allowed...)
         }
         return (topics, refused)
+    }
+
+    /// How many partitions count for the quota; what exists already is refused, and costs nothing.
+    private static func cost(of topic: NewTopic, _ broker: Broker) -> Int {
+        broker.metadata.partitionCount(of: topic.name) == nil ? Int(topic.partitions) : 0
     }
 
     private struct TopicRefusal: Error {
@@ -278,7 +285,7 @@ extension TopicHandlers {
         guard let controllers = broker.controllers, allowed > 0 else { return answer(postponed) }
         let timeout = TimeAmount.timeout(body.timeoutMs)
         let order = ControllerDeleteTopicsRequest(
-            topics: Array(rest[..<allowed]),
+            topics: rest[..<allowed].map { withKnownID($0, broker) },
             force: body.force ? true : nil
         )
         controllers.forward(order, of: request, waiting: timeout) { result in
@@ -290,6 +297,12 @@ extension TopicHandlers {
                 then: { answer(response.topics + postponed) }
             )
         }
+    }
+
+    /// Adds the id to a name, so that a late request spares the next topic of that name.
+    private static func withKnownID(_ topic: TopicReference, _ broker: Broker) -> TopicReference {
+        guard let name = topic.name else { return topic }
+        return TopicReference(name: name, topicID: broker.metadata.topic(named: name)?.topicID)
     }
 
     /// How many partitions a topic has; 0 if there is none.

@@ -181,6 +181,8 @@ enum TransactionHandlers {
             clientVersion: request.version >= 5 ? 2 : 0
         )
         broker.coordinate(asked, of: body.transactionalId, for: request) { result in
+            // A client that asks again here has not given this connection up.
+            if result.error == .concurrentTransactions { request.expectAgain() }
             var response = EndTxnResponse()
             response.errorCode = result.error(understoodFrom: 2, request).rawValue
             response.producerId = result.producer.id
@@ -295,6 +297,6 @@ extension Broker {
             refuseTransactions(of: request.connection)
             return completion(.refused(TransactionRefusals.error))
         }
-        coordinate(asked, of: id, completion: completion)
+        coordinate(asked, of: id, connection: request.trustedSince, completion: completion)
     }
 }

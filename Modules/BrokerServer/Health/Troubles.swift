@@ -21,6 +21,8 @@ enum Trouble: Equatable, Sendable {
     case delayedMessages
     /// New connections are refused, from whichever address.
     case connections(ConnectionLimits.Refusal)
+    /// Short requests wait, because other clients hold the memory.
+    case clientMemory
     /// The cleaning of a partition fails again and again.
     case compaction(topic: String, partition: Int32)
     /// The broker's own certificates for these purposes have expired.
@@ -49,6 +51,7 @@ enum Trouble: Equatable, Sendable {
         case shareGroups = "share_groups"
         case delayedMessages = "delayed_messages"
         case connections
+        case clientMemory = "client_memory"
         case compaction
         case certificate
         case olderControllers = "older_controllers"
@@ -71,6 +74,7 @@ enum Trouble: Equatable, Sendable {
         case .shareGroups: .shareGroups
         case .delayedMessages: .delayedMessages
         case .connections: .connections
+        case .clientMemory: .clientMemory
         case .compaction: .compaction
         case .certificates: .certificate
         case .olderControllers: .olderControllers
@@ -104,6 +108,7 @@ enum Trouble: Equatable, Sendable {
         case .shareGroups(let topic, let number): "\(topic)-\(number) refuses new share groups"
         case .delayedMessages: "there is no room for more delayed messages and retries"
         case .connections(let refusal): "new clients are refused: \(refusal)"
+        case .clientMemory: "requests wait, because client_memory_bytes is used up"
         case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"
         case .certificates(let purposes):
             "its \(purposes.joined(separator: " and its ")) certificate "
@@ -143,6 +148,9 @@ enum Trouble: Equatable, Sendable {
         case .connections:
             "ss -Htn on its machine shows who is connected. Stop clients that leave connections "
                 + "open, add brokers, or raise LimitNOFILE= if that is the limit."
+        case .clientMemory:
+            "Raise that setting, or add brokers. Waiting fetches of many partitions hold this "
+                + "memory, and so do unread answers: ss -Htn on its machine shows who has some."
         case .compaction:
             "Its log grows meanwhile. The broker's journal says why; a cleaning needs free room "
                 + "on the disk."

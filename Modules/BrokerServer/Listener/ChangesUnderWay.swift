@@ -5,11 +5,11 @@ import NIOCore
 ///
 /// Kafka takes the requests of a connection one after the other. So a client may send a request
 /// that builds on a change before that change is answered. Batches, acknowledgements and the
-/// requests of members and transactions are not counted: their partition keeps them in order.
+/// requests of members and transactions need no such care: their partition keeps them in order.
 ///
-/// But requests that are answered with members or assignments wait for each other. These answers
-/// take long to make and can have a megabyte. They count only when they are back from the group's
-/// shard: by then thousands more could have begun.
+/// Requests that are answered with members or assignments wait for each other to save memory.
+/// Such an answer can have a megabyte, and `ClientMemory` sees it only when it is back from the
+/// group's shard. By then thousands more could have begun.
 struct ChangesUnderWay {
     private enum Kind {
         /// A consumer's offsets. Its heartbeats and further commits go on meanwhile.

@@ -127,7 +127,9 @@ final class ClientConnections {
     func tick(_ ticks: UInt64, at now: NIODeadline) {
         memory.findCrowdingAddress(among: connections.values)
         memory.tick(now)
-        if ticks % 10 == 0 { watch.look(at: now, logger) }
+        guard ticks % 10 == 0 else { return }
+        watch.look(at: now, logger)
+        memory.lookForShortage()
         guard ticks % 100 == 0 else { return }
         let limit = now - options.idleMax
         for connection in connections.values

@@ -30,6 +30,7 @@ final class ClientMemory {
     private let answerMin: Int
     /// Waiting connections that are looked at in one turn of the loop.
     private static let wakesMax = 100
+    /// Three quarters of `client_memory_bytes`.
     private let budget: Int
     /// The budget less one request of the largest size.
     private let shared: Int
@@ -59,6 +60,10 @@ final class ClientMemory {
         }
     }
     private var favoredSince = NIODeadline.now()
+    /// Rises with each look at which a short request waits, and falls with each other look.
+    private var shortageLooks = 0
+    /// From this count on, memory lacks for longer than a burst.
+    static let shortageLooksMax = 20
     private var isWakeScheduled = false
     private let nextTurn: NextTurn
     /// Where answers are gathered, used again once a socket has taken them.
@@ -239,6 +244,16 @@ extension ClientMemory {
             }
         }
         scheduleWake()
+    }
+
+    /// Notes a trouble if short requests have had to wait for a while; called once a second.
+    ///
+    /// Connections that hold much do not count: fast producers are slowed down in this way. Nor
+    /// do those that have not logged in, so that strangers cannot raise an alert.
+    func lookForShortage() {
+        let isSeen = waiting.contains { !$0.isClosed && !$0.isLoggingIn && $0.heldBytes < 64 << 10 }
+        shortageLooks = min(max(shortageLooks + (isSeen ? 1 : -1), 0), Self.shortageLooksMax)
+        if shortageLooks == Self.shortageLooksMax { counts.troubles.note(.clientMemory) }
     }
 
     private func scheduleWake() {

@@ -31,7 +31,7 @@ final class ClientRights {
         return true
     }
 
-    /// Whether these are the present rules; `==` takes the names of some principals for one.
+    /// Whether these are the present rules; `==` misses a principal that differs only in bytes.
     private func knows(_ others: [AccessRule]) -> Bool {
         // Most changes of the metadata leave the very same array.
         let isSame = rules.withUnsafeBufferPointer { own in

@@ -194,6 +194,19 @@ extension KafkaRequest {
         return changes.count
     }
 
+    /// Takes back what `allowedMutations` has counted for a change, if the controllers refused it.
+    ///
+    /// Other errors leave it open whether the change was made, perhaps by an earlier try.
+    func refundMutations(_ partitions: Int, ifRefusedWith code: Int16) {
+        let refusals: [KafkaError] = [
+            .invalidReplicationFactor, .invalidReplicaAssignment, .invalidConfig, .policyViolation,
+        ]
+        guard !connection.broker.quotas.areNone, partitions <= TopicInfo.partitionsMax,
+            refusals.contains(where: { $0.rawValue == code })
+        else { return }
+        connection.broker.quotas.share(of: clientID, principal).mutation?.refund(partitions)
+    }
+
     /// Counts the partitions of a topic that is created at its first use.
     func countMutations(_ partitions: Int) {
         guard !connection.broker.quotas.areNone else { return }

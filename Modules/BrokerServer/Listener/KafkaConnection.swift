@@ -39,6 +39,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     var fetchSession: FetchSession?
     /// How often it was told of no leader since it has asked for anything else.
     var vainSearches = 0
+    /// When its client is last known to have listened.
+    var trust = ConnectionTrust()
     private(set) var lastActivity = NIODeadline.now()
 
     /// A strong reference, since `unowned` costs time at every use.
@@ -304,12 +306,12 @@ extension KafkaConnection {
             defer { endWork(for: clientID) }
             do { try entry.handle(broker, request, &reader) } catch {
                 guard error == .tooManyItems else {
-                    return request.close(.malformed("\(error)"))
+                    return request.close(.malformed(error.explanation))
                 }
                 divide(request, entry, frame)
             }
         } catch {
-            close(.malformed("\(error)"))
+            close(.malformed(error.explanation))
         }
     }
 
@@ -339,7 +341,8 @@ extension KafkaConnection {
         let answer = broker.quotas.areNone ? answer : charge(request, answer)
         broker.metrics.answered(request.api, result, after: .now() - request.arrival)
         readyBytes += answer?.heldBytes ?? 0
-        order.fill(request.slot, answer)
+        // No later answer may leave in place of one that is owed; acks=0 is owed none.
+        if result != .closed || request.api == .produce { order.fill(request.slot, answer) }
         countMemory()
         guard !isAdvancing, !isInFlushQueue else { return }
         isInFlushQueue = true

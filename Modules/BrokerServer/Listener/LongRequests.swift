@@ -70,7 +70,7 @@ final class LongRequests {
                 begin(long)
             case .failure(.tooManyItems):
                 request.close(.tooManyItems(request.api, limit: Self.wholeItemsMax))
-            case .failure(let error): request.close(.malformed("\(error)"))
+            case .failure(let error): request.close(.malformed(error.explanation))
             }
         }
     }
@@ -220,7 +220,7 @@ final class LongRequest {
         do {
             try entry.handle(broker, part, &reader)
         } catch {
-            return closePart(.malformed("\(error)"))
+            return closePart(.malformed(error.explanation))
         }
         if next < parts.count, !divider.isOneByOne { requests.begin(self) }
     }

@@ -58,7 +58,13 @@ extension Partition {
             if !isConfirmed, confirmations.contains(producer.producerID) {
                 return confirm(batch, producer, acknowledgement, ticket)
             }
-            let startsAtZero = producer.kind == .transactional && produces.joinsByWriting(ticket)
+            var startsAtZero = false
+            if producer.kind == .transactional {
+                startsAtZero = produces.joinsByWriting(ticket)
+                if !startsAtZero, meetsLateBatch(batch, producer, ticket) {
+                    return produces.end(ticket, .failed(.unknownProducerID))
+                }
+            }
             switch producers.check(
                 producer,
                 startsAtZero: startsAtZero,
@@ -75,7 +81,7 @@ extension Partition {
             case .accept: break
             case .unconfirmed where !isConfirmed:
                 return confirm(batch, producer, acknowledgement, ticket)
-            case .unconfirmed: break
+            case .unconfirmed: lateBatches.begin(batch, producer)
             case let verdict:
                 return end(ticket, verdict, producer, acknowledgement, replica)
             }
@@ -90,6 +96,17 @@ extension Partition {
         replica.propose(payload, acknowledgement, ticket)
         isProposing = false
         noteProposed(payload.count)
+    }
+
+    /// Whether `LateBatches` refuses a batch; nobody can spoil the transaction of another id.
+    private func meetsLateBatch(
+        _ batch: CheckedBatch,
+        _ producer: ProducerBatch,
+        _ ticket: ProposalTicket
+    ) -> Bool {
+        let owner = confirmations.transactionalID(of: producer.producerID)
+        guard owner == produces.transactionalID(of: ticket) else { return false }
+        return !lateBatches.admit(batch, producer)
     }
 
     /// Ends the produce of a batch that does not enter the log.
@@ -114,6 +131,7 @@ extension Partition {
         case .duplicateInFlight: duplicates.append((producer, acknowledgement, ticket))
         case .epochFenced: produces.end(ticket, .failed(.invalidProducerEpoch))
         case .outsideTransaction: produces.end(ticket, .failed(.invalidTransactionState))
+        case .sequenceReused: produces.end(ticket, .failed(.unknownProducerID))
         case .outOfOrder:
             let isBehindAnother = recentRejections.contains(producer.producerID)
             produces.end(

@@ -88,6 +88,8 @@ public final class Partition {
     var shareLeader: ShareLeader?
     /// Batches that wait until their transactions are confirmed.
     var confirmations = TransactionConfirmations()
+    /// How producers have gone on after an abort.
+    var lateBatches = LateBatches()
     /// The users of the aborted transactions; only `__consumer_offsets` tells users apart.
     var abortsOfUsers = AbortsOfUsers()
     /// The messages that consumers do not see yet; nil until there has been one.

@@ -73,6 +73,11 @@ public struct ProducerState: Sendable {
         case epochFenced
         /// Sequence numbers are missing before it: Kafka's error 45.
         case outOfOrder
+        /// It begins like a batch of a transaction that has ended: Kafka's error 59.
+        ///
+        /// After an abort, librdkafka gives the numbers of an unanswered batch to new records.
+        /// As a duplicate they would be lost, and error 45 would be fatal.
+        case sequenceReused
         /// It belongs to no transaction, and its producer has one open here: Kafka's error 48.
         case outsideTransaction
         /// It is the next one, but the first of a transaction: the coordinator has to confirm that.
@@ -177,20 +182,16 @@ public struct ProducerState: Sendable {
         let known = committed[batch.producerID]
         var standing = known.map(Standing.init)
         var isInFlight = false
+        var repetition = known?.repetition(of: batch)
         for inFlight in overlay where inFlight.batch.producerID == batch.producerID {
-            if inFlight.batch == batch { return .duplicateInFlight }
+            if inFlight.batch == batch { repetition = .duplicateInFlight }
+            if inFlight.batch.kind == .marker, batch.kind == .transactional, repetition != nil {
+                repetition = batch.epoch < inFlight.batch.epoch ? .epochFenced : .sequenceReused
+            }
             standing = inFlight.standing(after: standing)
             isInFlight = true
         }
-        if let known, batch.epoch == known.epoch {
-            // A repeated batch may be older than everything in flight.
-            for old in known.batches
-            where old.firstSequence == batch.firstSequence
-                && old.lastSequence == batch.lastSequence
-            {
-                return .duplicate(baseOffset: old.baseOffset)
-            }
-        }
+        if let repetition { return repetition }
         guard let standing else {
             if startsAtZero, batch.firstSequence != 0, lostIndex == 0 { return .outOfOrder }
             if batch.firstSequence > 0, !isOldest() { return .mayOvertake }
@@ -221,6 +222,20 @@ public struct ProducerState: Sendable {
             standing = inFlight.standing(after: standing)
         }
         return standing
+    }
+}
+
+extension ProducerState.Producer {
+    /// The verdict for a batch with the sequence numbers of a committed one; else nil.
+    fileprivate func repetition(of batch: ProducerBatch) -> ProducerState.Verdict? {
+        guard batch.epoch == epoch else { return nil }
+        for old in batches where old.firstSequence == batch.firstSequence {
+            let isOpen = transactionStart.map { $0.rawValue <= old.baseOffset } ?? false
+            if batch.kind == .transactional, !isOpen { return .sequenceReused }
+            guard old.lastSequence == batch.lastSequence else { continue }
+            return .duplicate(baseOffset: old.baseOffset)
+        }
+        return nil
     }
 }
 

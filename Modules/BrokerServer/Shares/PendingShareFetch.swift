@@ -30,7 +30,7 @@ final class PendingShareFetch: WaitingFetch {
 
     /// The most bytes of one answer; its first batch may be larger.
     private static let bytesMax = 8 << 20
-    /// An error waits so long for records of other partitions: clients ask again at once.
+    /// The longest wait after an error or a lack of memory; clients then ask again at once.
     private static let errorPause = TimeAmount.milliseconds(50)
 
     init(_ exchange: ShareExchange, _ wish: ShareWish, wait: TimeAmount) {

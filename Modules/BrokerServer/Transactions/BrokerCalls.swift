@@ -6,7 +6,8 @@ import NIOCore
 /// Asks other brokers many small questions: each broker gets one call after the other, and all that
 /// waits goes with the next.
 ///
-/// A call for each question would cost a connection.
+/// A call for each question would cost a connection. After a call has failed, the questions for
+/// that broker go through others, if `ask` names any.
 /// - Thread: the event loop.
 final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     /// Sends questions to a broker; the completion gets an answer to each in their order, or nil.

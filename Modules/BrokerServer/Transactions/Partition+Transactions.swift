@@ -59,6 +59,7 @@ extension Partition {
             {
                 abortsOfUsers.note(user, at: highWatermark)
             }
+            lateBatches.end(marker)
             let batch = marker.batch(time: produces.shard.unixMilliseconds)
             appendOwn(batch) { completion($0.kafkaError) }
         }
@@ -205,6 +206,7 @@ extension Partition {
 
     /// Turns away all that waits for a coordinator: another replica may lead.
     func failConfirmations() {
+        lateBatches = LateBatches()
         for one in confirmations.takeAll() { one.enter(.notLeaderOrFollower) }
     }
 }

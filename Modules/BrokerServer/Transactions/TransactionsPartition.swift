@@ -77,6 +77,7 @@ final class TransactionsPartition {
     private var changing: [String: Bool] = [:]
     private var parked: [String: Deque<Job>] = [:]
     private var parkedCount = 0
+    private var lateEnds = LateEnds()
     /// When each open transaction times out.
     private var deadlines: [String: NIODeadline] = [:]
     /// The partitions that have not committed the end of their transaction yet, by id.
@@ -97,6 +98,8 @@ final class TransactionsPartition {
         var request: TransactionRequest
         var completions: [(TransactionAnswer) -> Void]
         let deadline: NIODeadline
+        /// `trustedSince` of the client's connection; nil if a broker asks.
+        var connection: NIODeadline?
 
         func answer(_ answer: TransactionAnswer) {
             for completion in completions { completion(answer) }
@@ -178,6 +181,7 @@ extension TransactionsPartition: CoordinatorPartition {
         phase = next
         changing = [:]
         deadlines = [:]
+        lateEnds = LateEnds()
         pendingMarkers = [:]
         let dropped = parked
         (parked, parkedCount) = ([:], 0)
@@ -198,21 +202,25 @@ extension TransactionsPartition {
     func perform(
         _ request: TransactionRequest,
         of id: String,
+        connection: NIODeadline? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         let deadline = surroundings.clock().uptime + settings.waitMax
-        take(Job(id: id, request: request, completions: [completion], deadline: deadline))
+        var job = Job(id: id, request: request, completions: [completion], deadline: deadline)
+        job.connection = connection
+        take(job)
     }
 
     /// Does what the rules say for a request, or lets it wait while its id is being changed.
     ///
-    /// - Parameters:
-    ///   - freshID: an unused producer id, if one was fetched.
-    ///   - isProven: whether a majority has confirmed this coordinator since the request came.
-    private func take(_ job: Job, freshID: Int64? = nil, isProven: Bool = false) {
+    /// - Parameter freshID: an unused producer id, if one was fetched.
+    private func take(_ job: Job, freshID: Int64? = nil) {
         if let error = unavailable { return job.refuse(error) }
         let current = store[job.id]
         guard isFree(job.id) || verifiesStoredPartition(job, current) else { return park(job) }
+        guard lateEnds.admit(job.request, of: job.id, current, connection: job.connection) else {
+            return job.refuse(.concurrentTransactions)
+        }
         if current == nil, case .initialize(_, _, let user) = job.request,
             !hasRoom(for: TransactionalIDRoom.Use(count: 1), of: user)
         {
@@ -220,8 +228,7 @@ extension TransactionsPartition {
         }
         let now = surroundings.clock().unixMilliseconds
         switch TransactionRules.step(current, job.request, freshID: freshID, now: now) {
-        case .answer(let answer) where isProven: job.answer(answer)
-        case .answer: proveLeadership(for: job)
+        case .answer(let answer): proveLeadership(for: job, answer)
         case .needsProducerID: fetchProducerID(for: job)
         case .write(let next, let answer):
             let growth = TransactionalIDRoom.Use(of: job.id, from: current, to: next)
@@ -244,12 +251,14 @@ extension TransactionsPartition {
         return false
     }
 
-    /// Looks at a request again once it is certain that no other broker coordinates by now.
-    private func proveLeadership(for job: Job) {
-        guard let log else { return job.refuse(.notCoordinator) }
+    /// Gives an answer once it is certain that no other broker coordinates by now.
+    ///
+    /// The request is not judged again: it would then act after requests that came behind it.
+    private func proveLeadership(for job: Job, _ answer: TransactionAnswer) {
+        guard case .active(let term) = phase, let log else { return job.refuse(.notCoordinator) }
         log.readBarrier { [weak self] isLeader in
-            guard let self, isLeader else { return job.refuse(.notCoordinator) }
-            self.take(job, isProven: true)
+            guard isLeader, self?.phase == .active(term) else { return job.refuse(.notCoordinator) }
+            job.answer(answer)
         }
     }
 
@@ -284,7 +293,9 @@ extension TransactionsPartition {
 
     /// Lets a request wait for the end of a change.
     private func park(_ job: Job) {
-        if let last = parked[job.id]?.last, let both = last.request.joined(with: job.request) {
+        if let last = parked[job.id]?.last, last.connection == job.connection,
+            let both = last.request.joined(with: job.request)
+        {
             let place = (parked[job.id]?.count ?? 1) - 1
             parked[job.id]?[place].request = both
             parked[job.id]?[place].completions += job.completions
@@ -347,6 +358,7 @@ extension TransactionsPartition {
             if deadlines[id] == nil { deadlines[id] = deadline(of: metadata) }
         } else {
             deadlines[id] = nil
+            lateEnds.forget(id)
         }
         if let metadata, metadata.state.isPrepared {
             sendMarkers(metadata, of: id, term)

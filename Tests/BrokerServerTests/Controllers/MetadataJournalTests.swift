@@ -80,6 +80,18 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `no later answer takes the place of a request that closes its connection`()
+        async throws
+    {
+        let broker = try await TestBroker.start(answers: false)
+        let client = try await broker.client()
+        var both = TestClient.frame(.metadata, 12, MetadataRequest())
+        both.writeImmutableBuffer(TestClient.frame(.apiVersions, 0, ApiVersionsRequest()))
+        let first = client.send(both, answers: 2)[0]
+        await #expect(throws: (any Error).self) { try await first.get() }
+        try await broker.stop()
+    }
+
     @Test(arguments: ["", "{", "another cluster"])
     func `a copy that is of no use counts as missing`(content: String) async throws {
         let first = try await TestBroker.start()

@@ -176,12 +176,16 @@ struct ConsumerGroupCoordinatorTests {
         #expect(found.topics[0].partitions.map(\.metadata) == ["", ""])
     }
 
-    @Test func `a fetch at the wrong broker is an error, in version 1 at each partition`() throws {
+    @Test func `a fetch at the wrong broker is an error, up to version 3 at each partition`() {
         let driver = GroupCoordinatorDriver(leading: false)
         let code = KafkaError.notCoordinator.rawValue
         #expect(driver.fetch([("t", [0])])?.errorCode == code)
         #expect(driver.fetch([("t", [0])])?.topics.isEmpty == true)
-        #expect(driver.fetch([("t", [0])], version: 1)?.topics[0].partitions[0].errorCode == code)
+        for version in Int16(1)...3 {
+            let answer = driver.fetch([("t", [0])], version: version)
+            #expect(answer?.errorCode == code)
+            #expect(answer?.topics.first?.partitions.first?.errorCode == code)
+        }
     }
 
     @Test func `without the offsets topic there is no coordinator`() {

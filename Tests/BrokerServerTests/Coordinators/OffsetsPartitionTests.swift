@@ -146,7 +146,8 @@ final class OffsetsPartitionDriver {
         member: String = "",
         generation: Int32 = -1,
         metadata: String = "",
-        transaction: OffsetsTransaction? = nil
+        transaction: OffsetsTransaction? = nil,
+        connection: UInt64? = nil
     ) -> Answer<[KafkaError?]> {
         let answer = Answer<[KafkaError?]>()
         let one = OffsetToCommit(
@@ -162,6 +163,7 @@ final class OffsetsPartitionDriver {
         )
         var committer = Committer(memberID: member, instanceID: nil, generation: generation)
         committer.isTransactional = transaction != nil
+        committer.connection = connection.map { NIODeadline.uptimeNanoseconds($0) }
         table.commit(id, [one], by: committer, in: transaction) { answer.value = $0 }
         return answer
     }

@@ -282,6 +282,12 @@ struct ClientQuotaTests {
                 CreateTopicsResponse.self
             )
         }
+        // What the controllers refuse costs nothing.
+        let refusal = KafkaError.invalidConfig.rawValue
+        try await broker.reference.run { $0.played.creationError = refusal }
+        let refused = try await create(["a"], 6)
+        #expect(refused.topics.map(\.errorCode) == [refusal])
+        try await broker.reference.run { $0.played.creationError = nil }
         // The first may exceed what is allowed.
         let answer = try await create(["a", "b"], 6)
         #expect(answer.topics.map(\.errorCode) == [0, KafkaError.throttlingQuotaExceeded.rawValue])

@@ -172,6 +172,20 @@ import Testing
         #expect(try !isServed("10.0.0.2"))
     }
 
+    @Test func `a lack of memory is a trouble if short requests wait for long`() throws {
+        let manual = try ManualBroker()
+        func troubles(afterLooks looks: Int) -> [Trouble.Kind] {
+            for _ in 0..<looks { manual.broker.clients.tick(10, at: .now()) }
+            return manual.broker.shard.shared.limits.troubles.current().map(\.kind)
+        }
+        manual.broker.memory.change(by: 1 << 30)
+        #expect(troubles(afterLooks: ClientMemory.shortageLooksMax).isEmpty)
+        let channel = try manual.connect()
+        manual.receive(TestClient.frame(.metadata, 9, MetadataRequest()), on: channel)
+        #expect(troubles(afterLooks: ClientMemory.shortageLooksMax - 1).isEmpty)
+        #expect(troubles(afterLooks: 1) == [.clientMemory])
+    }
+
     @Test func `what a closed connection still holds counts for its address`() throws {
         let manual = try ManualBroker()
         let memory = manual.broker.memory

@@ -258,7 +258,7 @@ import Testing
         request.topics = [topic]
         try await client.push(TestClient.frame(.offsetFetch, 7, request))
         try await client.waitForClose()
-        #expect(broker.log.texts.contains { $0.contains("badText") }, "\(broker.log.texts)")
+        #expect(broker.log.texts.contains { $0.contains("names and notes") }, "\(broker.log.texts)")
         try await broker.stop()
     }
 }

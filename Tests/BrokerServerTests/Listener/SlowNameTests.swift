@@ -28,7 +28,7 @@ import Testing
         }
         try await client.push(TestClient.frame(.metadata, 11, request))
         try await client.waitForClose()
-        #expect(broker.log.texts.contains { $0.contains("badText") }, "\(broker.log.texts)")
+        #expect(broker.log.texts.contains { $0.contains("names and notes") }, "\(broker.log.texts)")
         try await broker.stop()
     }
 

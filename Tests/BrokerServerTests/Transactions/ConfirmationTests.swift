@@ -172,6 +172,25 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `a late batch of an aborted transaction does not stand for a new one`() throws {
+        let stage = try Stage()
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        stage.send([transactionalBatch("late", 0)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 1]])
+        stage.send([transactionalBatch("forged", 0)], as: "eve")
+        _ = try stage.answers()
+        stage.send([transactionalBatch("late", 0, timestamp: 2_000)])
+        #expect(try stage.answers() == [[0, 1]], "a real repetition")
+        stage.send([transactionalBatch("new", 0), transactionalBatch("more", 1)])
+        #expect(try stage.answers() == [[59, -1], [59, -1]])
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        stage.send([transactionalBatch("new", 0, epoch: 1)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 3]])
+        stage.manual.close()
+    }
+
     @Test func `the refusal of a late batch does not hit the next transaction`() throws {
         let stage = try Stage()
         stage.send([transactionalBatch("late", 0)])

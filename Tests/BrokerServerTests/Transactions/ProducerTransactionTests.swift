@@ -99,13 +99,26 @@ struct DrawnLog {
             log.write(Log.batch(0))
             log.write(Log.marker(), isCommitted: isCommitted)
             #expect(log.state.check(Log.batch(1)) == .unconfirmed)
-            // What was there before is no late batch.
-            #expect(log.state.check(Log.batch(0)) == .duplicate(baseOffset: 0))
+            #expect(log.state.check(Log.batch(0)) == .sequenceReused)
             #expect(log.state.check(Log.batch(1, kind: .plain)) == .accept)
             guard !isCommitted else { continue }
             log.state.truncate(from: 2)
             #expect(log.state.check(Log.batch(1)) == .accept)
         }
+    }
+
+    @Test(arguments: 0...3)
+    func `new records are not taken for those of an aborted transaction`(committed: Int) {
+        var log = Log()
+        log.write(Log.batch(0), isCommitted: committed > 0)
+        log.write(Log.marker(commits: false), isCommitted: committed > 1)
+        #expect(log.state.check(Log.batch(0)) == .sequenceReused)
+        log.write(Log.batch(1), isCommitted: committed > 2)
+        #expect(log.state.check(Log.batch(0)) == .sequenceReused)
+        if committed > 1 { #expect(log.state.check(Log.batch(0, count: 2)) == .sequenceReused) }
+        let repeated: ProducerState.Verdict =
+            committed > 2 ? .duplicate(baseOffset: 2) : .duplicateInFlight
+        #expect(log.state.check(Log.batch(1)) == repeated)
     }
 
     /// KAFKA-19690: 48 would end the producer for ever, 47 lets it begin a new epoch.

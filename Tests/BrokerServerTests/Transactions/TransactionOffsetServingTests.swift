@@ -10,7 +10,8 @@ import Testing
     private func commit(
         _ offset: Int64,
         _ producer: InitProducerIdResponse,
-        _ client: TestClient
+        _ client: TestClient,
+        version: Int16 = 5
     ) async throws -> Int16? {
         typealias Topic = TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
         var partition = Topic.TxnOffsetCommitRequestPartition()
@@ -22,7 +23,7 @@ import Testing
         (request.producerId, request.producerEpoch) = (producer.producerId, producer.producerEpoch)
         let answer = try await client.call(
             .txnOffsetCommit,
-            5,
+            version,
             request,
             TxnOffsetCommitResponse.self
         )
@@ -92,6 +93,32 @@ import Testing
             #expect(try await fetch(client).offset == 7)
         }
         await client.close()
+        try await broker.stop()
+    }
+
+    @Test(arguments: [1, 3])
+    func `offsets from an older connection count only if repeated`(shards: Int) async throws {
+        let broker = try await TestBroker.start(shards: shards)
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.commit(.setFeatureLevel(FeatureLevel.transactions))
+        }
+        try await broker.createTopic("t")
+        let old = try await broker.client()
+        try await find("copy", 1, old)
+        try await find("g", 0, old)
+        let producer = try await initialize(old)
+        // Version 5 adds the group to the transaction.
+        while try await commit(1, producer, old) != 0 {
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        let new = try await broker.client()
+        #expect(try await commit(3, producer, new, version: 3) == 0)
+        let late = try await commit(2, producer, old, version: 3)
+        #expect(late == KafkaError.coordinatorLoadInProgress.rawValue)
+        #expect(try await commit(2, producer, old, version: 3) == 0)
+        await old.close()
+        await new.close()
         try await broker.stop()
     }
 

@@ -127,6 +127,24 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(arguments: [true, false])
+    func `an end from an older connection counts only if it is repeated`(
+        commits: Bool
+    ) async throws {
+        let (broker, old) = try await start()
+        let producer = try await initialize(old)
+        let new = try await broker.client()
+        #expect(try await add(new, producer) == [0, 0])
+        let late = try await end(old, producer.producerId, 0, commits: commits, version: 1)
+        #expect(late.errorCode == KafkaError.concurrentTransactions.rawValue)
+        #expect(try await describe(new).transactionState == "Ongoing")
+        let again = try await end(old, producer.producerId, 0, commits: commits, version: 1)
+        #expect(again.errorCode == 0)
+        await old.close()
+        await new.close()
+        try await broker.stop()
+    }
+
     @Test func `of ids that Unicode takes for equal only one is used`() async throws {
         let (broker, client) = try await start()
         for (id, error) in [("\u{212A}", 42), ("K", 0), ("\u{E9}", 0), ("e\u{301}", 42)] {

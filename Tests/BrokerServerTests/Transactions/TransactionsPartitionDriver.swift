@@ -15,6 +15,8 @@ final class FakeTransactionLog: CoordinatorLog {
     var refuses = false
     /// Whether a majority still follows this replica.
     var hasMajority = true
+    /// The questions to the majority that the test will answer; nil if none has to wait.
+    var barriers: [(Bool) -> Void]?
     weak var table: TransactionsPartition?
 
     /// How many batches wait for their commit.
@@ -38,7 +40,8 @@ final class FakeTransactionLog: CoordinatorLog {
     }
 
     func readBarrier(_ completion: @escaping (Bool) -> Void) {
-        completion(leadership.isLeader && hasMajority)
+        guard barriers != nil else { return completion(leadership.isLeader && hasMajority) }
+        barriers?.append(completion)
     }
 
     func lead(term: Term) {

@@ -102,6 +102,33 @@ import Testing
         #expect(driver.perform(verify).value?.error == .notCoordinator)
     }
 
+    @Test func `a repeated add does not begin a transaction after the abort behind it`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let producer = driver.begin()
+        driver.log.barriers = []
+        let add = driver.perform(.add(producer, ["t": [0]], clientVersion: 0))
+        _ = driver.perform(.end(producer, commits: false, clientVersion: 0))
+        #expect(add.value == nil)
+        for barrier in driver.log.barriers ?? [] { barrier(true) }
+        driver.markers.commitAll()
+        #expect(add.value?.error == KafkaError.none && state(driver) == .completeAbort)
+    }
+
+    @Test func `a repeated commit does not end the transaction behind it`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let producer = driver.begin()
+        let commit = TransactionRequest.end(producer, commits: true, clientVersion: 0)
+        _ = driver.perform(commit)
+        driver.markers.commitAll()
+        driver.log.barriers = []
+        let again = driver.perform(commit)
+        _ = driver.perform(.add(producer, ["t": [0]], clientVersion: 0))
+        for barrier in driver.log.barriers ?? [] { barrier(true) }
+        #expect(again.value?.error == KafkaError.none && state(driver) == .ongoing)
+    }
+
     @Test func `requests wait a moment for the change before them`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)

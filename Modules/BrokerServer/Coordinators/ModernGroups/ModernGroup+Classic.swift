@@ -39,7 +39,7 @@ extension ModernGroup {
             rackID: read.rackId,
             clientID: request.clientID,
             clientHost: request.clientHost,
-            topics: Set(read.topics).sortedByBytes(),
+            topics: MemberSubscription.keptTopics(of: read.topics),
             rebalanceTimeoutMilliseconds: request.rebalanceTimeout.wireMilliseconds,
             classic: MemberSubscription.Classic(
                 sessionTimeoutMilliseconds: request.sessionTimeout.wireMilliseconds,
@@ -313,7 +313,7 @@ extension MemberSubscription {
             rackID: read.rackId,
             clientID: member.clientID,
             clientHost: member.clientHost,
-            topics: Set(read.topics).sortedByBytes(),
+            topics: MemberSubscription.keptTopics(of: read.topics),
             rebalanceTimeoutMilliseconds: member.rebalanceTimeout.wireMilliseconds,
             classic: Classic(
                 sessionTimeoutMilliseconds: member.sessionTimeout.wireMilliseconds,

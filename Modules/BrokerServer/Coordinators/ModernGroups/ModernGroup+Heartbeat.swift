@@ -9,6 +9,11 @@ extension ModernGroup {
     mutating func admit(_ beat: MemberHeartbeat, _ context: GroupContext) throws(GroupRefusal) {
         let oldID = try identify(beat)
         var member = members[oldID] ?? newMember()
+        // A late one would free partitions that the member has got since. A leave is not repeated.
+        guard beat.epoch < 0 || beat.connection >= member.connection else {
+            throw GroupRefusal(.coordinatorLoadInProgress, "The member has a newer connection.")
+        }
+        member.connection = beat.connection
         let isJoining = beat.epoch == MemberHeartbeat.joining
         // A member that joins names all that it wants, even if its leave has never arrived.
         if isJoining { member.subscription = MemberSubscription() }
@@ -313,7 +318,7 @@ extension MemberSubscription {
         if let value = beat.instanceID { instanceID = value }
         if let value = beat.rackID { rackID = value }
         if let value = beat.rebalanceTimeoutMilliseconds { rebalanceTimeoutMilliseconds = value }
-        if let value = beat.topics { topics = Set(value).sortedByBytes() }
+        if let value = beat.topics { topics = Self.keptTopics(of: value) }
         if let value = beat.pattern { pattern = value.isEmpty ? nil : value }
         if let value = beat.assignor { assignor = value }
     }

@@ -159,6 +159,8 @@ struct MemberHeartbeat: Sendable {
     /// The partitions that the member reads.
     var owned: Set<GroupPartition>?
     var visibility = TopicVisibility()
+    /// Since when its connection is trusted: see `ConnectionTrust`.
+    var connection = NIODeadline.distantPast
 }
 
 /// The answer to a heartbeat.

@@ -27,6 +27,14 @@ struct MemberSubscription: Equatable, Sendable {
         for one in classic?.protocols ?? [] { count += one.name.utf8.count + one.metadata.count }
         return count
     }
+
+    /// The names that are kept of those that a client has sent: sorted, each once.
+    ///
+    /// A name that is not ASCII can never be a topic's, and would be slow in every look-up.
+    static func keptTopics(of names: [String]) -> [String] {
+        let ascii: [String] = names.filter { name in name.utf8.allSatisfy { $0 < 0x80 } }
+        return Set(ascii).sortedByBytes()
+    }
 }
 
 /// The partitions that a member holds, each with the epoch in which it got it.

@@ -87,6 +87,38 @@ import Testing
         }
     }
 
+    @Test func `a heartbeat from an older connection counts only if it is repeated`() async throws {
+        let (broker, old) = try await start()
+        let new = try await broker.client()
+        _ = try await join(Self.joining, new)
+        let late = try await send(Self.joining, old)
+        #expect(late.errorCode == KafkaError.coordinatorLoadInProgress.rawValue)
+        #expect(try await send(Self.joining, old).errorCode == 0)
+        await old.close()
+        await new.close()
+        try await broker.stop()
+    }
+
+    @Test func `a classic static member is not fenced by its own late join`() async throws {
+        let (broker, old) = try await start()
+        let new = try await broker.client()
+        var request = JoinGroupRequest()
+        (request.groupId, request.protocolType) = ("g", "consumer")
+        request.groupInstanceId = "i"
+        (request.sessionTimeoutMs, request.rebalanceTimeoutMs) = (30_000, 30_000)
+        request.protocols = [JoinGroupRequest.JoinGroupRequestProtocol()]
+        request.protocols[0].name = "range"
+        var codes: [Int16] = []
+        for client in [new, old, old] {
+            let answer = try await client.call(.joinGroup, 5, request, JoinGroupResponse.self)
+            codes.append(answer.errorCode)
+        }
+        #expect(codes == [0, KafkaError.coordinatorLoadInProgress.rawValue, 0])
+        await old.close()
+        await new.close()
+        try await broker.stop()
+    }
+
     @Test(.timeLimit(.minutes(2)), arguments: [1, 3])
     func `a consumer joins, with the times of its group, and is described and listed`(shards: Int)
         async throws

@@ -157,6 +157,12 @@ import Testing
         #expect(driver.error(Driver.joining("b", topics: ["t", "x", "y"])) == nil)
     }
 
+    @Test func `names of topics that are not ASCII are not kept`() throws {
+        let driver = Driver()
+        try driver.answer(Driver.joining("a", topics: ["x", "caf\u{E9}", "t"]))
+        #expect(driver.group?.members["a"]?.subscription.topics == ["t", "x"])
+    }
+
     @Test func `share groups leave room for other groups`() {
         let driver = Driver { $0.groupsMax = 2 }
         driver.table.heartbeat("first", .share, Driver.joining("a")) { _ in }

@@ -1,0 +1,58 @@
+import NIOCore
+
+/// Finds offsets that the network has held up until their client has sent newer ones.
+///
+/// See `ConnectionTrust`. Nothing is stored: a broker knows only what it has seen itself.
+struct LateCommits {
+    /// Who commits; consumers that are no members cannot be told apart.
+    enum Sender: Hashable {
+        case member(String, group: String)
+        case producer(Int64, epoch: Int16, group: String)
+    }
+
+    /// How many senders are remembered; more than that are all forgotten.
+    private static let sendersMax = 10_000
+
+    /// The newest connection by the hash of its sender, whose names may be long.
+    private var newest: [Int: NIODeadline] = [:]
+
+    /// Notes a commit; false if its sender has committed on a newer connection.
+    mutating func admit(_ sender: Sender, connection: NIODeadline) -> Bool {
+        let key = sender.hashValue
+        if let known = newest[key], connection <= known { return connection == known }
+        if newest.count >= Self.sendersMax { newest = [:] }
+        newest[key] = connection
+        return true
+    }
+}
+
+extension OffsetsPartition {
+    /// Notes a commit that is about to be written; false if its client has to send it again.
+    func admit(
+        _ offsets: [OffsetToCommit],
+        of id: String,
+        by committer: Committer,
+        in transaction: OffsetsTransaction? = nil
+    ) -> Bool {
+        guard let connection = committer.connection else { return true }
+        if let transaction {
+            // Such a transaction has an epoch of its own.
+            if transaction.adds { return true }
+            return lateCommits.admit(
+                .producer(transaction.producerID, epoch: transaction.producerEpoch, group: id),
+                connection: connection
+            )
+        }
+        guard committer.generation >= 0,
+            !lateCommits.admit(.member(committer.memberID, group: id), connection: connection)
+        else { return true }
+        // A member with a pool of connections is not troubled as long as it goes forward.
+        return offsets.allSatisfy { one in
+            // An offset that is on its way into the log may be a higher one.
+            let place = OffsetPlace(topic: one.topic, partition: one.partition)
+            guard committing[id]?[place] == nil else { return false }
+            guard let stored = store.offset(id, one.topic, one.partition) else { return true }
+            return one.offset.offset >= stored.offset
+        }
+    }
+}

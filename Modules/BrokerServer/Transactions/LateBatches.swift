@@ -1,0 +1,63 @@
+import NIOCore
+import RecordBatch
+
+/// Finds a batch of an aborted transaction that the network has held up until the next one.
+///
+/// After an abort, librdkafka keeps its epoch and gives the numbers of an unanswered batch to new
+/// records. So two batches with different records claim to be the first of the next transaction.
+/// Nothing says which is the late one, and more may follow it: the transaction gets no more batches
+/// here. Only a leader knows this, and only of the aborts in its term.
+struct LateBatches {
+    private enum Stage {
+        case aborted
+        case begun(epoch: Int16, sequence: Int32, hash: Int)
+        case mixed(epoch: Int16)
+    }
+
+    /// How many producers are remembered; more than that are all forgotten.
+    private static let producersMax = 1_000
+
+    /// The producers whose last marker was an abort.
+    private var stages: [Int64: Stage] = [:]
+
+    /// A marker is on its way into the log.
+    mutating func end(_ marker: TransactionMarker) {
+        stages[marker.producerID] = nil
+        guard !marker.isCommit, marker.transactionVersion < 2 else { return }
+        if stages.count >= Self.producersMax { stages = [:] }
+        stages[marker.producerID] = .aborted
+    }
+
+    /// The first batch of a transaction is on its way into the log.
+    mutating func begin(_ batch: CheckedBatch, _ producer: ProducerBatch) {
+        // Which records are held back depends on the time, so a real repetition could differ.
+        guard stages[producer.producerID] != nil, batch.held == nil else { return }
+        stages[producer.producerID] = .begun(
+            epoch: producer.epoch,
+            sequence: producer.firstSequence,
+            hash: Self.hash(of: batch.records)
+        )
+    }
+
+    /// Notes a batch of a transaction; false if it has to be refused.
+    mutating func admit(_ batch: CheckedBatch, _ producer: ProducerBatch) -> Bool {
+        guard let stage = stages[producer.producerID] else { return true }
+        switch stage {
+        case .aborted: return true
+        case .mixed(let epoch): return epoch != producer.epoch
+        case .begun(let epoch, let sequence, let hash):
+            guard epoch == producer.epoch, sequence == producer.firstSequence,
+                hash != Self.hash(of: batch.records)
+            else { return true }
+            stages[producer.producerID] = .mixed(epoch: epoch)
+            return false
+        }
+    }
+
+    /// Leaves the header out: a client may give a repeated batch a new time.
+    private static func hash(of batch: ByteBuffer) -> Int {
+        var records = batch
+        records.moveReaderIndex(forwardBy: min(RecordBatchHeader.size, batch.readableBytes))
+        return records.hashValue
+    }
+}
