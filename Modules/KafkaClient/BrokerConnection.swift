@@ -53,6 +53,7 @@ final class BrokerConnection: ChannelInboundHandler {
     private(set) var features: FeatureDescription?
     private var isFlushPlanned = false
     private var isWatching = false
+    private var dropsUnsent = false
     private(set) var isClosed = false
 
     init(address: Address, options: ClientOptions) {
@@ -104,6 +105,8 @@ final class BrokerConnection: ChannelInboundHandler {
         guard let version = fixed ?? version(of: api) else {
             return completion(.failure(.unsupported(api)))
         }
+        // Such a request counts as done, so it has to arrive.
+        if !expectsAnswer { setDropsUnsent(false) }
         lastCorrelationID &+= 1
         var writer = KafkaWriter(capacity: capacity + 64)
         writer.writeInteger(Int32(0))
@@ -281,10 +284,27 @@ final class BrokerConnection: ChannelInboundHandler {
 
     // MARK: Ending
 
+    /// Chooses whether the kernel drops what has not arrived when the socket or the process ends.
+    ///
+    /// Otherwise it goes on sending for minutes, and a request that was given up during a break in
+    /// the network may undo what was done after it.
+    private func setDropsUnsent(_ drops: Bool) {
+        guard drops != dropsUnsent, let socket = context?.channel as? any SocketOptionProvider
+        else { return }
+        dropsUnsent = drops
+        // C's `struct linger`: whether it is on, and for how many seconds.
+        let value: (CInt, CInt) = (drops ? 1 : 0, 0)
+        _ = socket.unsafeSetSocketOption(level: .socket, name: .so_linger, value: value)
+    }
+
     /// Closes the connection; what is awaited fails with the reason.
     func fail(_ error: KafkaClientError) {
         guard !isClosed else { return }
         isClosed = true
+        switch error {
+        case .timedOut: break
+        default: setDropsUnsent(false)
+        }
         context?.close(promise: nil)
         let unanswered = Array(awaited) + held.compactMap(\.awaited)
         awaited = CircularBuffer()
@@ -336,6 +356,7 @@ extension BrokerConnection {
                     type: BrokerConnection.self
                 )
                 connection.asksForLogin = asksForLogin
+                connection.setDropsUnsent(true)
                 connection.negotiate { error in
                     guard let error else { return completion(.success(connection)) }
                     connection.explain(error, on: loop) { completion(.failure($0)) }

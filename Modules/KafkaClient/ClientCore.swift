@@ -21,7 +21,7 @@ final class ClientCore {
     let loop: any EventLoop
     let options: ClientOptions
     private let bootstrap: [Address]
-    /// Where connections have ended, the latest last.
+    /// The addresses whose connections have ended; the most recent one is last.
     ///
     /// Such a broker may take every connection and close it, so the others are asked first.
     private var endedAt: [Address] = []
@@ -42,6 +42,8 @@ final class ClientCore {
     var wantedTopics: Set<String> = []
     var refreshWaiters: [Completion<Void>] = []
     var isRefreshing = false
+    /// The kinds of calls that have got no answer, and may have had their effect all the same.
+    private(set) var unanswered: Set<ApiKey> = []
 
     init(loop: any EventLoop, bootstrap: [Address], options: ClientOptions) {
         self.loop = loop
@@ -256,7 +258,8 @@ final class ClientCore {
         }
         connection.send(api, version: fixed, timeout: timeout) { writer, version in
             request.write(to: &writer, version: version)
-        } completion: { result in
+        } completion: { [weak self] result in
+            if case .failure = result { self?.unanswered.insert(api) }
             completion(Self.read(api, version, result, connection))
         }
     }

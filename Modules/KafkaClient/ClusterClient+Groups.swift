@@ -217,9 +217,49 @@ extension ClusterClient {
     /// Commits offsets for a group without members.
     ///
     /// - Returns: the partitions that were refused, with the reason.
-    /// - Throws: when the coordinator takes none of them, `unknownMemberID` if the group has
-    ///   members.
+    /// - Throws: when the coordinator takes nothing of a request, `unknownMemberID` if the group
+    ///   has members. Long notes need several requests, and the earlier ones stay committed.
     public func commit(
+        _ offsets: [PartitionName: GroupOffset],
+        toGroup name: String
+    ) async throws(KafkaClientError) -> [PartitionName: KafkaClientError] {
+        let parts = Self.commitParts(of: offsets)
+        var refused: [PartitionName: KafkaClientError] = [:]
+        for part in parts {
+            do throws(KafkaClientError) {
+                let ofPart = try await commitAtOnce(part, toGroup: name)
+                for (place, reason) in ofPart { refused[place] = reason }
+            } catch {
+                // These refusals say nothing about the other parts.
+                guard parts.count > 1, case .refused(let code, _) = error,
+                    code == .topicAuthorizationFailed || code == .offsetMetadataTooLarge
+                else { throw error }
+                for place in part.keys { refused[place] = error }
+            }
+        }
+        return refused
+    }
+
+    /// The notes of one request; brokers take only 128 KiB of texts that are not plain ASCII.
+    private static let noteBytesMax = 96 << 10
+
+    private static func commitParts(
+        of offsets: [PartitionName: GroupOffset]
+    ) -> [[PartitionName: GroupOffset]] {
+        var parts: [[PartitionName: GroupOffset]] = [[:]]
+        var bytes = 0
+        for (place, offset) in offsets {
+            if bytes > 0, bytes + offset.note.utf8.count > noteBytesMax {
+                parts.append([:])
+                bytes = 0
+            }
+            bytes += offset.note.utf8.count
+            parts[parts.count - 1][place] = offset
+        }
+        return parts
+    }
+
+    private func commitAtOnce(
         _ offsets: [PartitionName: GroupOffset],
         toGroup name: String
     ) async throws(KafkaClientError) -> [PartitionName: KafkaClientError] {

@@ -96,12 +96,15 @@ extension ClusterClient {
     private func alterUsers(
         _ request: AlterUserScramCredentialsRequest
     ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError?)] {
-        let response: AlterUserScramCredentialsResponse = try await atController(
+        let answer: ControllerAnswer<AlterUserScramCredentialsResponse> = try await askController(
             .alterUserScramCredentials,
             request
         ) { $0.results.map(\.errorCode) }
-        return response.results.map {
-            ($0.user, KafkaClientError(code: $0.errorCode, message: $0.errorMessage))
+        // The caller has just seen what it deletes, so an earlier try has done that.
+        let gone: Int16 = answer.isRepeated ? KafkaError.resourceNotFound.rawValue : 0
+        return answer.response.results.map {
+            let code: Int16 = $0.errorCode == gone ? 0 : $0.errorCode
+            return ($0.user, KafkaClientError(code: code, message: $0.errorMessage))
         }
     }
 }

@@ -39,6 +39,12 @@ public final class ClusterClient: Sendable {
         get async { await onLoop { core, done in done(core.silence) } }
     }
 
+    /// Whether an answer was lost to a request that finds nothing to do when it is repeated.
+    public func mayHaveRemovedUnseen() async -> Bool {
+        let removals: Set<ApiKey> = [.deleteGroups, .deleteAcls, .decideDelayedMessages]
+        return await onLoop { core, done in done(!core.unanswered.isDisjoint(with: removals)) }
+    }
+
     /// Whether an error says that a broker cannot be reached, while another one is connected.
     public func isAboutOneBroker(_ error: KafkaClientError) async -> Bool {
         guard case .unreachable(let addresses, _) = error else { return false }

@@ -40,4 +40,9 @@ extension CopyTests {
         for client in [source, target] { await client.close() }
         for broker in [there, here] { await broker.stop() }
     }
+
+    @Test func `a mirror that runs waits for a new certificate or token`() {
+        #expect(KafkaClientError.encryption(address: "b1:9094", reason: "expired").isPassing)
+        #expect(KafkaClientError.login(address: "b1:9093", reason: "expired").isPassing)
+    }
 }

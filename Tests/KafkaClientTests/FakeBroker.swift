@@ -45,6 +45,8 @@ final class FakeBroker: Sendable {
         var ordersID = ShareGroup.topicID
         var nextProducerID: Int64 = 1000
         var requests: [ApiKey: Int] = [:]
+        /// Whether a connection has ended with an error, as after a reset.
+        var hasSeenReset = false
         /// Asked before each request; the number counts from 1 per API.
         var mischief: (ApiKey, Int) -> Mischief = { _, _ in .none }
         /// Whether answers wait until they are released.

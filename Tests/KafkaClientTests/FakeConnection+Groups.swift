@@ -32,6 +32,11 @@ extension FakeConnection {
                 return group
             }
             return response
+        case .alterUserScramCredentials:
+            var response = AlterUserScramCredentialsResponse()
+            response.results = [AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult()]
+            response.results[0].errorCode = refusal.rawValue
+            return response
         case .shareGroupHeartbeat, .shareFetch, .shareAcknowledge:
             return try shareAnswer(api, version, &reader)
         case .saslHandshake, .saslAuthenticate: return try loginAnswer(api, version, &reader)

@@ -47,10 +47,15 @@ final class FakeConnection: ChannelInboundHandler {
         }
     }
 
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        state.hasSeenReset = true
+    }
+
     private enum Refusal: Error { case dropped }
 
     private func answer(_ frame: ByteBuffer) throws -> ByteBuffer? {
         var reader = KafkaReader(frame)
+        reader.slowTextBytesLeft = 128 << 10
         let header = try RequestHeader(reading: &reader)
         guard let api = ApiKey(rawValue: header.apiKey) else { throw Refusal.dropped }
         state.requests[api, default: 0] += 1

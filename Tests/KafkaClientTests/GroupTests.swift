@@ -39,6 +39,19 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `notes that are too long for one request are committed in several`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(partitions: 64)
+        let note = "\u{926}\u{93F}" + String(repeating: "x", count: 2_100)
+        var offsets: [PartitionName: GroupOffset] = [:]
+        for id in Int32(0)..<64 {
+            offsets[PartitionName("orders", id)] = GroupOffset(offset: 5, note: note)
+        }
+        #expect(try await client.commit(offsets, toGroup: "g") == [:])
+        #expect(try await client.offsets(ofGroup: "g").count == 64)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `ends are asked of all leaders at once, and one that is away is left out`()
         async throws
     {

@@ -15,6 +15,14 @@ import Testing
         #expect(named.sources(or: machines).map(\.description) == ["the journal of c1"])
     }
 
+    @Test func `who reads the local journal is told that the cluster is elsewhere`() throws {
+        let local = try JournalOptions.parse([])
+        #expect(local.warning(ofClusterOn: ["192.0.2.7"]) != nil)
+        #expect(local.warning(ofClusterOn: ["192.0.2.7", "127.0.0.1"]) == nil)
+        let named = try JournalOptions.parse(["--host", "c1"])
+        #expect(named.warning(ofClusterOn: ["192.0.2.7"]) == nil)
+    }
+
     @Test func `a quote with an accent does not end an argument`() {
         #expect(JournalSource.quoted(["a'\u{301}", ""]) == "'a'\\''\u{301}' ''")
     }

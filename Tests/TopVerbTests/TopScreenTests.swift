@@ -65,6 +65,20 @@ import Testing
         #expect(text.contains(/and 9,99\d more/) && text.contains("and 8 more"), "\(text)")
     }
 
+    @Test func `the cursor stays in a list that becomes shorter`() throws {
+        var state = state(.topics, 80, 24)
+        state.press(.pageDown)
+        var data = try #require(state.data)
+        data.topics = Listing(rows: [], total: 3)
+        state.take(.success(data))
+        #expect(state.cursor == 2 && state.question.rows.offset == 0)
+    }
+
+    @Test func `a low terminal shows the row at the cursor`() {
+        let lines = TopScreen(state(.topics, 80, 8), look: Look()).lines
+        #expect(lines.contains { $0.hasPrefix("> t") }, "\(lines)")
+    }
+
     @Test func `a list that may lack groups says so`() {
         #expect(TopScreen(state(.groups, 80, 24), look: Look()).lines.contains("lacks some"))
     }

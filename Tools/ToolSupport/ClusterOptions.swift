@@ -156,6 +156,12 @@ public struct ClusterOptions: ParsableArguments {
             let advice = "The cluster names that broker: `martlet cluster status` shows if it runs."
             result = .failure(ToolFailure(.unreachable, error.description, advice: advice))
         }
+        if await client.mayHaveRemovedUnseen() {
+            Terminal.say(
+                "martlet: warning: an answer was lost, so this command may have done more than "
+                    + "it says"
+            )
+        }
         await client.close()
         if case .failure = result, let failure = contact.failure { throw failure }
         return try result.get()

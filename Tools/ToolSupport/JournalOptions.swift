@@ -1,6 +1,7 @@
 public import ArgumentParser
 import Glibc
 public import JournalHistory
+import Model
 import NIOCore
 
 /// The options of verbs that read journals: whose, and how far back.
@@ -68,6 +69,22 @@ public struct JournalOptions: ParsableArguments {
         }
         if entries.isEmpty, let failure { throw failure }
         return entries
+    }
+
+    /// Says so if only this machine's journal is read, while other verbs would ask other machines.
+    public func warnOfOtherCluster(for verb: String) {
+        // A wrong client file must not keep anybody from the journals.
+        guard let addresses = try? ClusterOptions.parse([]).addresses(),
+            let text = warning(ofClusterOn: addresses.map(\.host))
+        else { return }
+        Terminal.say("\(verb): \(text)")
+    }
+
+    func warning(ofClusterOn machines: [String]) -> String? {
+        guard !areNamed, let first = machines.first, !machines.contains(where: Self.isThisMachine)
+        else { return nil }
+        return "this machine's journal is read, but other verbs ask the cluster on \(first); "
+            + "--host reads the journals there"
     }
 
     func sources(or machines: [String]) -> [JournalSource] {

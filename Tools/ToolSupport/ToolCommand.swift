@@ -147,7 +147,7 @@ extension KafkaClientError {
         case .refused(.transactionalIDAuthorizationFailed, _):
             "`martlet acl allow USER --transactional-id ID` gives the right to use that id."
         case .refused(.topicAlreadyExists, _):
-            "Use it as it is (--if-not-exists), or delete it first: martlet topic delete NAME"
+            "Delete it first (martlet topic delete), or keep it (topic create --if-not-exists)."
         case .refused(.invalidConfig, let message?) where message.hasPrefix("Unknown topic config"):
             "`martlet topic describe NAME --defaults` lists all."
         case .refused(.invalidConfig, let message?) where message.contains("of milliseconds"):

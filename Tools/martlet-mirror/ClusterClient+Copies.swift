@@ -17,7 +17,7 @@ extension ClusterClient {
 }
 
 extension KafkaClientError {
-    /// Whether copying can go on after it without anybody's help.
+    /// Whether copying can go on after it without a restart.
     var isPassing: Bool {
         switch self {
         case .unreachable, .disconnected, .noCluster, .timedOut, .badAnswer, .unknownTopic,
@@ -30,7 +30,9 @@ extension KafkaClientError {
                     .offsetOutOfRange, .outOfOrderSequenceNumber, .unknownProducerID,
                     .invalidProducerEpoch, .unknownTopicOrPartition, .notController,
                 ].contains(error)
-        case .unsupported, .badRecords, .encryption, .login: false
+        // A certificate or a token may be renewed late, and no topic is to blame.
+        case .encryption, .login: true
+        case .unsupported, .badRecords: false
         }
     }
 }

@@ -15,7 +15,16 @@ final class RawTerminal {
 
     private static let signals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGWINCH, SIGTSTP, SIGCONT]
 
-    private var usual = termios()
+    /// How the terminal was found; nil while it is not taken over.
+    private var usual: termios?
+
+    /// Whether another job has the terminal, as after `bg`.
+    ///
+    /// The kernel does not stop this one then, since threads of the runtime block signals.
+    private static var isInBackground: Bool {
+        let owner = tcgetpgrp(STDIN_FILENO)
+        return owner > 0 && owner != getpgrp()
+    }
 
     /// Whether a person sits at a terminal that can show pictures.
     static var isThere: Bool {
@@ -32,7 +41,6 @@ final class RawTerminal {
 
     /// Takes the terminal over; `take` is called on another thread.
     init(_ take: @escaping @Sendable (Input) -> Void) {
-        tcgetattr(STDIN_FILENO, &usual)
         var ends: [Int32] = [-1, -1]
         if pipe(&ends) == 0 {
             _ = fcntl(ends[1], F_SETFL, O_NONBLOCK)
@@ -51,17 +59,22 @@ final class RawTerminal {
 
     private static func listen(_ signals: Int32, _ take: (Input) -> Void) {
         var bytes = [UInt8](repeating: 0, count: 256)
+        var wasInBackground = false
         while true {
-            var waits = [signals, STDIN_FILENO].map {
+            // A shell need not send a signal when it gives the terminal to a running job.
+            let isInBackground = Self.isInBackground
+            if wasInBackground, !isInBackground { take(.signal(SIGCONT)) }
+            wasInBackground = isInBackground
+            var waits = [signals, isInBackground ? -1 : STDIN_FILENO].map {
                 pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
             }
-            guard poll(&waits, 2, -1) > 0 else { continue }
+            guard poll(&waits, 2, isInBackground ? 200 : -1) > 0 else { continue }
             if waits[0].revents != 0, read(signals, &bytes, 1) == 1 {
                 take(.signal(Int32(bytes[0])))
             }
             guard waits[1].revents != 0 else { continue }
             let count = read(STDIN_FILENO, &bytes, bytes.count)
-            if count < 0, errno == EINTR || errno == EAGAIN { continue }
+            if count < 0, errno == EINTR || errno == EAGAIN || Self.isInBackground { continue }
             // The terminal is gone.
             guard count > 0 else { return take(.key(.quit)) }
             for key in TopKey.keys(in: Array(bytes[..<count])) {
@@ -74,7 +87,10 @@ final class RawTerminal {
 
     /// The second screen, no cursor, and no wrapping of a line that is wider than it was thought.
     private func enter() {
-        var raw = usual
+        guard !Self.isInBackground else { return }
+        var raw = termios()
+        tcgetattr(STDIN_FILENO, &raw)
+        usual = usual ?? raw
         raw.c_lflag &= ~tcflag_t(ICANON | ECHO)
         tcsetattr(STDIN_FILENO, TCSANOW, &raw)
         Terminal.put("\u{1b}[?1049h\u{1b}[?25l\u{1b}[?7l")
@@ -82,8 +98,9 @@ final class RawTerminal {
 
     /// Leaves the terminal as it was found.
     func restore() {
+        guard var found = usual.take() else { return }
         Terminal.put("\u{1b}[0m\u{1b}[?7h\u{1b}[?25h\u{1b}[?1049l")
-        tcsetattr(STDIN_FILENO, TCSANOW, &usual)
+        tcsetattr(STDIN_FILENO, TCSANOW, &found)
     }
 
     /// Does what a signal usually does, with the terminal restored meanwhile.
@@ -105,6 +122,7 @@ final class RawTerminal {
 
     /// Replaces the picture, line by line so that it does not flicker.
     func draw(_ lines: [String]) {
+        guard usual != nil, !Self.isInBackground else { return }
         let text = lines.enumerated().map { "\u{1b}[\($0 + 1);1H\u{1b}[2K\($1)" }
         Terminal.put(text.joined())
     }

@@ -62,7 +62,8 @@ struct TopScreen {
                 )
             ])
         }
-        return lines + [[]] + charts(data)
+        // In a low terminal the list matters more.
+        return lines + [[]] + (state.size.rows ?? .max < 12 ? [] : charts(data))
     }
 
     private func charts(_ data: TopData) -> [TextLine] {

@@ -148,6 +148,8 @@ struct TopState: Sendable {
         case .failure(let error): failure = error.description
         case .success(let new):
             (data, failure) = (new, nil)
+            // The list may have become shorter.
+            if rowCount > 0 { cursor = min(cursor, rowCount - 1) }
             guard let groups = new.groups?.rows else { break }
             lags = groups.reduce(into: [:]) { all, group in
                 all[group.name] = (lags[group.name] ?? []).suffix(29) + [group.lag.map(Double.init)]

@@ -152,12 +152,16 @@ struct List: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
-        let known = try await cluster.withClient("martlet-topic") { client in
-            try await client.describe(topics: nil).topics
+        try await cluster.withClient("martlet-topic") { client in
+            let known = try await client.describe(topics: nil).topics
+            let topics = known.filter { all || !$0.isInternal }
+            if output.isJSON(cluster) {
+                let copies = await client.replicationFactors(of: topics)
+                let listed = topics.map { ListedTopic($0, copies: copies[$0.name] ?? 0) }
+                return try Terminal.put(json: listed)
+            }
+            for topic in topics { print(topic.name) }
         }
-        let topics = known.filter { all || !$0.isInternal }
-        if output.isJSON(cluster) { return try Terminal.put(json: topics.map(ListedTopic.init)) }
-        for topic in topics { print(topic.name) }
     }
 }
 

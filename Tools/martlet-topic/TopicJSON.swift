@@ -8,10 +8,10 @@ struct ListedTopic: Encodable {
     var replicas: Int
     var isInternal: Bool
 
-    init(_ topic: TopicDescription) {
+    init(_ topic: TopicDescription, copies: Int16) {
         name = topic.name
         partitions = topic.partitions.count
-        replicas = topic.partitions.first?.replicas.count ?? 0
+        replicas = Int(copies)
         isInternal = topic.isInternal
     }
 }

@@ -54,6 +54,7 @@ struct Why: ToolCommand {
 
     func perform() async throws {
         let subject = try subject()
+        journals.warnOfOtherCluster(for: "martlet why")
         let entries = try journals.read(for: "martlet why")
         let isHeldUp = !output.json && tellOfTransaction(entries, subject)
         let history = LeaderHistory(of: subject, in: entries)

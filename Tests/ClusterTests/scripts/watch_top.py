@@ -19,13 +19,13 @@ RESTORED = b"\x1b[?7h\x1b[?25h\x1b[?1049l"
 
 
 class Top:
-    def __init__(self, **environment):
+    def __init__(self, shell=(), **environment):
         self.master, self.slave = pty.openpty()
         self.usual = termios.tcgetattr(self.slave)
         self.output = b""
         self.resize(30, 100)
         self.process = subprocess.Popen(
-            [sys.argv[1], "--bootstrap", sys.argv[2], "--interval", "0.5"],
+            [*shell, sys.argv[1], "--bootstrap", sys.argv[2], "--interval", "0.5"],
             stdin=self.slave, stdout=self.slave, stderr=self.slave, start_new_session=True,
             preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0),
             env={"TERM": "xterm", "LANG": "C.UTF-8", **environment})
@@ -84,3 +84,17 @@ for number in (signal.SIGTERM, signal.SIGINT):
     else:
         top.process.send_signal(number)
     top.ends(-number)
+
+# In the background it leaves the terminal to the shell, and goes on afterwards.
+top = Top(shell=["/bin/bash", "-mc", '"$@"; bg; echo ASKS; read line; echo "GOT $line"; fg', "-"])
+top.shows("healthy")
+os.write(top.master, b"\x1a")
+top.until("the shell's question", lambda: b"ASKS" in top.output)
+os.write(top.master, b"q\n")
+top.until("the shell's answer", lambda: b"GOT q" in top.output)
+meanwhile = top.output.split(RESTORED, 1)[1].split(b"GOT q")[0]
+assert b"\x1b" not in meanwhile, meanwhile
+top.output = b""
+top.shows("healthy")
+os.write(top.master, b"q")
+top.ends(0)

@@ -1,0 +1,49 @@
+import KafkaProtocol
+import Model
+import NIOCore
+import Testing
+
+@testable import KafkaClient
+
+/// Requests that get no answer.
+@Suite(.timeLimit(.minutes(1))) struct LostAnswerTests {
+    @Test func `a connection that is given up is reset, so that nothing comes late`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(
+            deadline: .milliseconds(100),
+            requestTimeout: .milliseconds(100)
+        )
+        _ = try? await client.describe(topics: [])
+        await broker.with { $0.holdsAnswers = true }
+        _ = try? await client.describe(topics: [])
+        while await broker.with({ !$0.hasSeenReset }) {
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a deletion without an answer is remembered`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
+        await broker.with { $0.mischief = { api, _ in api == .deleteGroups ? .drop : .none } }
+        #expect(await client.mayHaveRemovedUnseen() == false)
+        try? await client.delete(group: "g")
+        #expect(await client.mayHaveRemovedUnseen())
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a user that an earlier try has deleted counts as deleted`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with {
+            $0.mischief = { api, count in
+                guard api == .alterUserScramCredentials else { return .none }
+                return count == 1 ? .doAndDrop : .refuse(.resourceNotFound)
+            }
+        }
+        let users = [UserDescription(name: "alice", credentials: [])]
+        #expect(try await client.delete(users: users)[0].error == nil)
+        #expect(try await client.delete(users: users)[0].error != nil)
+        await client.close()
+        await broker.stop()
+    }
+}
