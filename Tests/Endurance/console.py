@@ -43,6 +43,9 @@ def browser(binaries, home, promise, partitions):
         cluster.create(LONG_TOPIC)
         messages(cluster, chromium, promise)
         transactions(cluster, chromium, promise)
+        created_again(cluster, chromium, promise)
+        double_click(cluster, chromium, promise)
+        left_out(cluster, chromium, promise)
         hostile(cluster, chromium, promise)
         login(cluster, chromium, promise)
         kills(cluster, chromium, promise)
@@ -96,12 +99,52 @@ def transactions(cluster, chromium, promise):
     promise("an open transaction shows, and then how it has ended", f"after {seconds:.1f} s", True)
 
 
+def created_again(cluster, chromium, promise):
+    cluster.create("again")
+    write(cluster, "again", {"value": "former", "timestamp": 1})
+    chromium.open(page("messages", topic="again"), "former")
+    chromium.press("Pause")
+    chromium.shows("The page is paused. This is how it was at")
+    cluster.must("topic", "delete", "again", "--yes", *cluster.options)
+    cluster.create("again")
+    write(cluster, "again", *({"value": f"later {n}", "timestamp": 1} for n in range(2)))
+    chromium.press("Go on")
+    chromium.shows("later 1")
+    text = chromium.text()
+    is_new = "later 0" in text and "former" not in text
+    promise("a topic that is created again shows only its own messages", "2 messages", is_new)
+    cluster.must("topic", "delete", "again", "--yes", *cluster.options)
+
+
+def double_click(cluster, chromium, promise):
+    chromium.open(page("messages", topic="orders", search="only once"), "0 messages found")
+    chromium.press("Write a message")
+    chromium.type("[name=value]", "only once")
+    button = "document.querySelector('button.primary')"
+    for count in (1, 2):
+        click = f"new MouseEvent('click', {{detail: {count}, cancelable: true}})"
+        is_busy = chromium.value(f"({button}.dispatchEvent({click}), {button}.disabled)")
+        chromium.shows("Written to partition")
+    promise("a double click writes one message", "two" if is_busy else "one", not is_busy)
+
+
+def left_out(cluster, chromium, promise):
+    settings = {"compression.type": "zstd", "message.max.bytes": 32 << 20}
+    producer = Producer({**cluster.client, **settings}, logger=QUIET)
+    producer.produce("orders", "needle" * (3 << 20))
+    until("it is written", lambda: producer.flush(1) == 0)
+    chromium.open(page("messages", topic="orders", search="needle"), "too large")
+    write(cluster, "orders", {"value": "a small needle"})
+    chromium.shows("a small needle")
+    promise("a search goes on saying what it has left out", "18 MiB", "too large" in chromium.text())
+
+
 def hostile(cluster, chromium, promise):
     values = [
         SCRIPT, json.dumps({SCRIPT: SCRIPT}), "x" * 900_000, os.urandom(900_000), None, "",
         "שלום \u202egnp.exe", "z" + "\u0301" * 900, "[" * 1000 + "]" * 1000,
     ]
-    headers = [(SCRIPT, SCRIPT)] * 500
+    headers = [("bytes", bytes(range(100)))] + [(SCRIPT, SCRIPT)] * 499
     write(cluster, LONG_TOPIC, *({"value": v, "key": GROUP, "headers": headers} for v in values))
     settings = {"group.id": GROUP, "client.id": SCRIPT, "enable.auto.commit": False}
     consumer = Consumer({**cluster.client, **settings}, logger=QUIET)
@@ -126,7 +169,7 @@ def hostile(cluster, chromium, promise):
         chromium.open(address, *texts)
         chromium.value("document.querySelectorAll('details').forEach((one) => one.open = true)")
         if "messages" in address:
-            chromium.shows("the first 20 of 500", "a tombstone")
+            chromium.shows("the first 20 of 500", "a tombstone", "61 62 63")
             chromium.press("Show more")
             chromium.shows("the first 256 KiB of")
         flaws += [f"{address[-30:]}: a {role} has no name" for role in chromium.nameless()]

@@ -1,4 +1,5 @@
 import KafkaClient
+import Model
 
 /// A page of messages.
 struct MessagePage: Encodable {
@@ -15,7 +16,10 @@ struct MessagePage: Encodable {
     var partitionsRead: Int
     /// For how many no leader answers.
     var partitionsSilent: Int
+    /// `Page/messages.js` knows those that may pass by their first words.
     var gaps: [String]
+    /// Tells the topic from an earlier one of its name, whose cursors mean nothing here.
+    var topicID: String
 }
 
 /// Which messages are wanted.
@@ -77,7 +81,8 @@ struct MessageQuery {
     }
 
     func answer(from client: ClusterClient) async throws -> MessagePage {
-        let all = try await partitions(client)
+        let described = try await client.describe(topic: topic)
+        let all = try partitions(of: described)
         let ends = try await client.offsets(of: all, at: .latest)
         // This says why, if the topic is gone or forbidden.
         if ends.isEmpty { _ = try await client.describe(topic: topic) }
@@ -114,13 +119,14 @@ struct MessageQuery {
             partitionsRead: chosen.count,
             partitionsSilent: silent.count,
             gaps: reader.gaps
-                + silent.prefix(3).map { "No leader answers for partition \($0.partition)" }
+                + silent.prefix(3).map { "No leader answers for partition \($0.partition)" },
+            topicID: described.id.description
         )
     }
 
-    private func partitions(_ client: ClusterClient) async throws -> [PartitionName] {
+    private func partitions(of described: TopicDescription) throws -> [PartitionName] {
         if let cursor { return cursor.keys.sorted().map { PartitionName(topic, $0) } }
-        let all = try await client.describe(topic: topic).partitions.map(\.id)
+        let all = described.partitions.map(\.id)
         // Of so many, `after` cannot name all, and the old messages of others would seem new.
         if let after, partition == nil, all.count > Self.partitionsMax {
             return after.keys.sorted().map { PartitionName(topic, $0) }

@@ -33,7 +33,8 @@ function drawTools() {
     h("span.muted", session.user && [h("bdi", session.user), " at "], `broker ${session.broker}`),
     button(View.isPaused ? "Go on" : "Pause", () => {
       View.isPaused = root.classList.toggle("paused");
-      if (!View.isPaused) main.firstChild.refresh?.();
+      if (View.isPaused) main.firstChild.draw?.();
+      else main.firstChild.refresh?.();
     }),
     button(isDark ? "Light" : "Dark", () =>
       localStorage.setItem("theme", root.dataset.theme = isDark ? "light" : "dark")),

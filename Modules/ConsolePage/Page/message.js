@@ -20,9 +20,9 @@ const raw = ({ text, base64 }) => text != null ? new TextEncoder().encode(text)
   : Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
 const hex = (data) => Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
-function preview(part) {
+function preview(part, bytesMax = 48) {
   if (!part) return h("span.muted", "null");
-  if (part.text == null) return h("span.muted", hex(raw(part).slice(0, 48)));
+  if (part.text == null) return h("span.muted", hex(raw(part).slice(0, bytesMax)));
   return part.text.slice(0, 300) || h("span.muted", "empty");
 }
 
@@ -156,7 +156,7 @@ class MessageRow extends Picture {
             h("h3", "Headers", headerCount > headers.length
               && h("span.muted", `the first ${headers.length} of ${number(headerCount)}`)),
             h("dl.headers", headers.map((header) => h("div", h("dt", h("bdi", header.name)),
-              h("dd", h("bdi", preview(header.value)), header.value?.is_cut && "…"))))),
+              h("dd", h("bdi", preview(header.value, Infinity)), header.value?.is_cut && "…"))))),
           meaning && h("p.muted", meaning))));
   }
 }

@@ -16,11 +16,16 @@ const field = (label, input) => h("label.field", h("span", label), input);
 const partitionField = (placeholder, value) =>
   field("Partition", h("input", { type: "number", name: "partition", min: 0, placeholder, value }));
 
+/** What was left out stays so; only a partition that could not be asked is tried again. */
+const lasting = (gaps) => gaps.filter((gap) => !/^(No leader|Partition \d+ cannot)/.test(gap));
+const joined = (old, fresh) => [...new Set([...old.slice(0, 13), ...fresh])];
+
 export class MessagesView extends View {
   interval = 2000;
   #isLive = true;
   #start;
   #notice;
+  #isWriting = false;
 
   get #isNewest() { return (this.parameters.start ?? "newest") === "newest"; }
 
@@ -45,13 +50,16 @@ export class MessagesView extends View {
     }
     if (!this.#isNewest || !this.#isLive) return old;
     const fresh = await this.#ask({ after: old.ends });
+    // The topic was deleted and created again.
+    if (fresh.topic_id !== old.topic_id) return this.#ask();
+    const gaps = joined(lasting(old.gaps), fresh.gaps);
     // A leader has just gone: the same is asked again.
-    if (fresh.next && fresh.gaps.length && !fresh.records_read) return { ...old, gaps: fresh.gaps };
+    if (fresh.next && fresh.gaps.length && !fresh.records_read) return { ...old, gaps };
     // More has come than a page holds: the list begins anew, so that it has no holes.
     if (fresh.next && !this.parameters.search) return fresh;
     const messages = [...fresh.messages, ...old.messages];
     return {
-      ...old, messages: messages.slice(0, ROWS_MAX), ends: fresh.ends, gaps: fresh.gaps,
+      ...old, messages: messages.slice(0, ROWS_MAX), ends: fresh.ends, gaps,
       next: messages.length > ROWS_MAX ? null : old.next,
       records_read: old.records_read + fresh.records_read,
       skipped: (old.skipped ?? 0) + fresh.offsets_left,
@@ -66,8 +74,13 @@ export class MessagesView extends View {
     try {
       const page = await this.#ask({ cursor: old.next });
       if (this.data !== old || old.isOutdated) return;
+      old.isOutdated = page.topic_id !== old.topic_id;
+      if (old.isOutdated) return this.refresh();
       this.data = {
         ...page, ends: old.ends, partitions_read: old.partitions_read,
+        // A partition that had no leader for the first page is in no cursor.
+        partitions_silent: old.partitions_silent,
+        gaps: joined(old.partitions_silent ? old.gaps : lasting(old.gaps), page.gaps),
         records_read: old.records_read + page.records_read,
         messages: [...old.messages, ...page.messages].slice(-ROWS_MAX),
       };
@@ -117,9 +130,13 @@ export class MessagesView extends View {
       const [name, ...value] = line.split("=");
       return { name, value: value.length ? value.join("=") : null };
     });
-    form.querySelector("button").disabled = true;
+    this.#isWriting = true;
+    this.#notice = [null, "Writing…"];
+    this.draw();
+    let isSent = false;
     try {
       await askSession();
+      isSent = true;
       const { partition, offset } = await (await request("POST", "messages", {}, {
         topic: this.parameters.topic, key: given.key || null, value: given.value, headers,
         partition: given.partition ? Number(given.partition) : null,
@@ -128,11 +145,14 @@ export class MessagesView extends View {
         ? `The message waits. It appears in partition ${partition} when it is delivered.`
         : `Written to partition ${partition} at offset ${offset}.`];
     } catch (error) {
-      this.#notice = ["bad", `${sentence(error.message)}.`];
+      const doubt = isSent && !error.status ? " The message may have been written, or not." : "";
+      this.#notice = ["bad", `${sentence(error.message)}.${doubt}`];
     }
-    form.querySelector("button").disabled = false;
+    this.#isWriting = false;
     this.#isLive = true;
-    this.refresh();
+    this.draw();
+    // A page that was left must not begin to ask again.
+    if (this.isConnected) this.refresh();
   }
 
   #writeForm() {
@@ -140,6 +160,8 @@ export class MessagesView extends View {
       event.preventDefault();
       this.#write(event.target);
     };
+    // A write may be over before the second half of a double click.
+    const onclick = (event) => { if (event.detail > 1) event.preventDefault(); };
     return h("details.card.write", h("summary.strong", "Write a message"),
       session.writers === "nobody"
         ? h("p", "This page only reads. Set ", h("code", "console.produce: true"),
@@ -150,7 +172,7 @@ export class MessagesView extends View {
           h("div.controls", field("Key", h("input", { name: "key", placeholder: "none" })),
             field("Headers, NAME=VALUE on each line", h("textarea", { name: "headers", rows: 1 })),
             partitionField("any"),
-            h("button.primary", "Write")),
+            h("button.primary", { disabled: this.#isWriting, onclick }, "Write")),
           h("div", { role: "status" },
             this.#notice && h("p.banner", { class: this.#notice[0] }, this.#notice[1]))));
   }
@@ -181,7 +203,8 @@ export class MessagesView extends View {
           : h("div.columns", { "aria-hidden": "true" },
             ["Time", "Partition · offset", "Key", "Value"].map((name) => h("span", name))),
         h("div.messages", { key: "list", onclick }, messages.map((message) => h("message-row", {
-          key: `${message.partition} ${message.offset}`, model: { ...message, topic },
+          key: `${this.data.topic_id} ${message.partition} ${message.offset} ${message.time}`,
+          model: { ...message, topic },
         }))),
         next && h("div.pager", h("button", { onclick: () => this.#more() },
           search ? "Search further" : this.#isNewest ? "Older messages" : "Newer messages"))),

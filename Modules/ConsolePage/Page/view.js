@@ -56,6 +56,8 @@ export class View extends HTMLElement {
       error && h("p.banner.bad", { role: "alert" }, `${sentence(error.message)}.${since}${advice}`),
       !error && this.isLate
         && h("p.banner.warn", { role: "alert" }, `No answer has come for some seconds.${since}`),
+      !error && !this.isLate && View.isPaused
+        && h("p.banner.warn", { role: "status" }, `The page is paused.${since}`),
       h("div.page", { class: (error || this.isLate) && !isGone ? "stale" : null },
         data && !isGone ? this.render(data) : error && this.renderWithout?.()));
   }

@@ -125,6 +125,7 @@ def messages():
     assert values(api("messages", topic="orders", partition=1, offset=1)) == [texts[4], texts[1]]
     assert not api("messages", topic="orders", offset=2**63 - 1, order="oldest")["messages"]
 
+    assert api("messages", topic="orders")["topic_id"].strip("0-")
     ends = api("messages", topic="orders")["ends"]
     assert not api("messages", topic="orders", after=ends)["messages"]
     new = {"topic": "orders", "partition": 2, "value": "mine", "headers": [{"name": "h", "value": "v"}]}
