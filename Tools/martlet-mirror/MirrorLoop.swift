@@ -26,7 +26,7 @@ struct MirrorLoop {
     private var positions: [PartitionName: CopyPosition]
     /// What of that is written in the topic of positions.
     private var noted: [PartitionName: CopyPosition]
-    /// The offsets there at which partitions have last failed in a way that may be final.
+    /// The offsets there at which partitions have just failed in a way that may be final.
     private var failedAt: [PartitionName: Int64] = [:]
     private var tombstones = MissedTombstones()
     private var copiedRecords = 0
@@ -316,6 +316,8 @@ struct MirrorLoop {
                 lastGroups = .now
             }
             if !endsWhenCopied, lastLook.duration(to: .now) > Self.lookPause {
+                // The failures have passed. The next one of an idle partition has the same offset.
+                failedAt = [:]
                 let now = try await topics.look()
                 if now != found { return now }
                 if await hasShortCopy(session) { return found }
