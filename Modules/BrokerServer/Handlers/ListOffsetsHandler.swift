@@ -284,7 +284,7 @@ enum ListOffsetsHandler {
             else {
                 return first
             }
-            // A batch that cannot be opened is given from its start on: clients skip what is older.
+            // A batch that cannot be opened is given from its start on, so no record is missed.
             let records = records(in: bytes, header)
             return records?.withUnsafeBytes { search($0, header, timestamp, start) } ?? first
         }

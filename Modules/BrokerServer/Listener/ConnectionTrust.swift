@@ -8,7 +8,9 @@ import NIOCore
 ///
 /// - Invariant: a later request never gets an earlier time.
 struct ConnectionTrust {
+    /// When the connection was made, or last told to ask again.
     private var latest: NIODeadline
+    /// What `latest` was before; it counts for requests that had arrived by then.
     private var former: NIODeadline
 
     init(made: NIODeadline = .now()) {

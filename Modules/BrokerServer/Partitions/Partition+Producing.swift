@@ -98,7 +98,10 @@ extension Partition {
         noteProposed(payload.count)
     }
 
-    /// Whether `LateBatches` refuses a batch; nobody can spoil the transaction of another id.
+    /// Whether `LateBatches` refuses a batch.
+    ///
+    /// It sees only batches of the confirmed transactional id. Otherwise anybody could have the
+    /// transaction of another id refused, by sending a batch under its producer's number.
     private func meetsLateBatch(
         _ batch: CheckedBatch,
         _ producer: ProducerBatch,

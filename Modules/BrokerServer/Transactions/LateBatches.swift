@@ -9,8 +9,11 @@ import RecordBatch
 /// here. Only a leader knows this, and only of the aborts in its term.
 struct LateBatches {
     private enum Stage {
+        /// The first batch after the abort is not known yet.
         case aborted
+        /// The next transaction has begun with this batch.
         case begun(epoch: Int16, sequence: Int32, hash: Int)
+        /// Another batch has claimed to be the first: this epoch is refused until the next marker.
         case mixed(epoch: Int16)
     }
 
