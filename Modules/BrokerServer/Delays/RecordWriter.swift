@@ -174,7 +174,7 @@ final class RecordWriter {
             broker.call(target, WriteRecordsRequest(group: group, batch: batch)) { response in
                 done()
                 guard let response else { return end(.networkException) }
-                end(KafkaError(rawValue: response.errorCode) ?? .unknownServerError)
+                end(KafkaError(code: response.errorCode))
             }
         } refused: {
             end(.requestTimedOut)

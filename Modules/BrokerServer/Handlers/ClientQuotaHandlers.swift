@@ -166,7 +166,7 @@ extension ClientQuotaHandlers {
         controllers.forward(order, of: request, waiting: .forControllers) { result in
             if case .success(let response) = result {
                 for (change, result) in zip(changes, response.quotas) {
-                    let error = KafkaError(rawValue: result.errorCode) ?? .unknownServerError
+                    let error = KafkaError(code: result.errorCode)
                     failures[change.place] =
                         error == .none ? nil : Failure(error: error, message: result.message)
                 }

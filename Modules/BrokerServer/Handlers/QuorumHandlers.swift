@@ -166,7 +166,7 @@ extension QuorumHandlers {
             switch result {
             case .failure(let refusal): answer(failure(.requestTimedOut, refusal.description))
             case .success(let response) where response.errorCode != 0:
-                let error = KafkaError(rawValue: response.errorCode) ?? .unknownServerError
+                let error = KafkaError(code: response.errorCode)
                 answer(failure(error, response.message))
             case .success(let response): answer(describe(topic, partition, response.copies))
             }

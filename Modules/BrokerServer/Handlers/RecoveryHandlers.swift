@@ -79,7 +79,7 @@ enum RecoveryHandlers {
             switch result {
             case .failure(let refusal): message = refusal.description
             case .success(let response):
-                error = KafkaError(rawValue: response.errorCode) ?? .unknownServerError
+                error = KafkaError(code: response.errorCode)
                 message = response.message
             }
             recover(

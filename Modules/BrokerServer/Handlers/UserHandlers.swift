@@ -187,7 +187,7 @@ extension UserHandlers {
         controllers.forward(order, of: request, waiting: .forControllers) { result in
             if case .success(let response) = result {
                 for (user, result) in zip(users, response.users) {
-                    let error = KafkaError(rawValue: result.errorCode) ?? .unknownServerError
+                    let error = KafkaError(code: result.errorCode)
                     let failure = Failure(error: error, message: result.message)
                     changes.settle([user], error == .none ? nil : failure)
                 }

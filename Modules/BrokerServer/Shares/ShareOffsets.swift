@@ -117,7 +117,7 @@ final class ShareOffsets {
 extension ShareOffsetAnswer {
     init(_ error: KafkaError) { self.init(errorCode: error.rawValue) }
 
-    var error: KafkaError { KafkaError(rawValue: errorCode) ?? .unknownServerError }
+    var error: KafkaError { KafkaError(code: errorCode) }
 }
 
 extension Broker {

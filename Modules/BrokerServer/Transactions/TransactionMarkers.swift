@@ -84,7 +84,7 @@ final class TransactionMarkers: TransactionMarkerSender {
             return broker.end(TransactionMarker(ended), in: ended.group, completion: completion)
         }
         relayed.ask(ended, of: leader, leading: ended.group) { code in
-            let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
+            let error = code.map { KafkaError(code: $0) }
             completion(error ?? .notLeaderOrFollower)
         }
     }
@@ -126,7 +126,7 @@ final class TransactionMarkers: TransactionMarkerSender {
         let question = EndedTransaction(marker, in: group)
         calls.ask(question, of: leader, leading: group, through: broker.leaders.relays(of: group)) {
             [weak self] code in
-            let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
+            let error = code.map { KafkaError(code: $0) }
             self?.ended(delivery, error ?? .networkException)
         }
     }

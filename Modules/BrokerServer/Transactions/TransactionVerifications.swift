@@ -60,7 +60,7 @@ final class TransactionVerifications: TransactionVerifier {
         }
         calls.ask(question, of: leader, leading: group, through: broker.leaders.relays(of: group)) {
             code in
-            let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
+            let error = code.map { KafkaError(code: $0) }
             completion(Self.produceError(error ?? .coordinatorNotAvailable))
         }
     }
@@ -71,7 +71,7 @@ final class TransactionVerifications: TransactionVerifier {
             let leader = broker.leaders.followed(in: group)
         else { return broker.verify(question, completion: completion) }
         relayed.ask(question, of: leader, leading: group) { code in
-            let error = code.map { KafkaError(rawValue: $0) ?? .unknownServerError }
+            let error = code.map { KafkaError(code: $0) }
             completion(error ?? .coordinatorNotAvailable)
         }
     }
