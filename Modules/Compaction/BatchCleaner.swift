@@ -303,6 +303,14 @@ extension BatchCleaner {
             Varint.append(delta, to: &output)
             output.append(contentsOf: bytes[record.rest])
         }
+        // Times that count from a horizon take more bytes. Beyond the limit no cleaning could read
+        // the batch again, so it does without one, and its deletions stay.
+        if verdict.horizon != nil, output.count > Self.recordBytesMax {
+            guard verdict.count < verdict.stays.count else { return .whole }
+            var plain = verdict
+            (plain.horizon, output) = (nil, [])
+            return try rebuild(header, bytes, plain)
+        }
         // A time that the broker has set is that of all records.
         if !header.attributes.contains(.logAppendTime) { new.maxTimestamp = maxTimestamp }
         let packed = try StoredRecords.pack(output, as: header)

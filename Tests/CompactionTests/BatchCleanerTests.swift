@@ -228,6 +228,24 @@ struct StoredLog {
         #expect(try log.read().map(\.key) == ["b", "c"])
     }
 
+    @Test(arguments: [false, true])
+    func `a horizon makes no batch too large for the next cleaning`(losesRecord: Bool) throws {
+        // The records have 7 bytes less than the limit; with a horizon each would grow by 9.
+        let length = BatchCleaner.recordBytesMax - (losesRecord ? 40 : 32)
+        let large = String(repeating: "x", count: length)
+        var records: [(key: String?, value: String?)] = [("a", nil), ("b", large)]
+        if losesRecord { records.append(("a", nil)) }
+        var log = StoredLog()
+        try log.append(records, codec: .zstd)
+        let first = try log.clean(now: 3 << 61)
+        #expect(first.removed == (losesRecord ? 1 : 0))
+        try log.append([("b", nil)])
+        let second = try log.clean(dirty: 1, now: 3 << 61)
+        try #require(second.unreadable == 0)
+        #expect(try log.read().map(\.key) == ["a", "b"])
+        #expect(try log.table().isEmpty)
+    }
+
     @Test func `records without a key go`() throws {
         var log = StoredLog()
         try log.append([("a", "1"), (nil, "1"), (nil, "2")])
