@@ -33,8 +33,7 @@ struct LateBatches {
 
     /// The first batch of a transaction is on its way into the log.
     mutating func begin(_ batch: CheckedBatch, _ producer: ProducerBatch) {
-        // Which records are held back depends on the time, so a real repetition could differ.
-        guard stages[producer.producerID] != nil, batch.held == nil else { return }
+        guard stages[producer.producerID] != nil else { return }
         stages[producer.producerID] = .begun(
             epoch: producer.epoch,
             sequence: producer.firstSequence,
