@@ -131,13 +131,16 @@ extension Partition {
         case .duplicateInFlight: duplicates.append((producer, acknowledgement, ticket))
         case .epochFenced: produces.end(ticket, .failed(.invalidProducerEpoch))
         case .outsideTransaction: produces.end(ticket, .failed(.invalidTransactionState))
-        case .sequenceReused: produces.end(ticket, .failed(.unknownProducerID))
-        case .outOfOrder:
-            let isBehindAnother = recentRejections.contains(producer.producerID)
-            produces.end(
-                ticket,
-                .failed(isBehindAnother ? .notEnoughReplicas : .outOfOrderSequenceNumber)
-            )
+        case .sequenceReused:
+            lateBatches.noteReuse(producer)
+            produces.end(ticket, .failed(.unknownProducerID))
+        case .outOfOrder where recentRejections.contains(producer.producerID):
+            produces.end(ticket, .failed(.notEnoughReplicas))
+        // After error 45 librdkafka would keep this batch for a retry. But its transaction has
+        // failed, so it sends nothing, and its commit waits until the transaction's time is over.
+        case .outOfOrder where lateBatches.followsReuse(producer):
+            produces.end(ticket, .failed(.unknownProducerID))
+        case .outOfOrder: produces.end(ticket, .failed(.outOfOrderSequenceNumber))
         // Only `mayOvertake` gets here. A producer sends its oldest batch again first; if that is
         // this one, it is taken then.
         case .mayOvertake, .unconfirmed, .accept:

@@ -19,10 +19,13 @@ struct LateBatches {
 
     /// The producers whose last marker was an abort.
     private var stages: [Int64: Stage] = [:]
+    /// The epochs of the producers that have reused sequence numbers since their last marker.
+    private var reusedEpochs: [Int64: Int16] = [:]
 
     /// A marker is on its way into the log.
     mutating func end(_ marker: TransactionMarker) {
         stages[marker.producerID] = nil
+        reusedEpochs[marker.producerID] = nil
         guard !marker.isCommit, marker.transactionVersion < 2 else { return }
         if stages.count >= Self.producersMax { stages = [:] }
         stages[marker.producerID] = .aborted
@@ -52,6 +55,17 @@ struct LateBatches {
             stages[producer.producerID] = .mixed(epoch: epoch)
             return false
         }
+    }
+
+    /// A batch is refused because it has the numbers of one whose transaction has ended.
+    mutating func noteReuse(_ producer: ProducerBatch) {
+        if reusedEpochs.count >= Self.producersMax { reusedEpochs = [:] }
+        reusedEpochs[producer.producerID] = producer.epoch
+    }
+
+    /// Whether a batch may have been sent behind one that has reused sequence numbers.
+    func followsReuse(_ producer: ProducerBatch) -> Bool {
+        reusedEpochs[producer.producerID] == producer.epoch
     }
 
     /// Leaves the header out: a client may give a repeated batch a new time.

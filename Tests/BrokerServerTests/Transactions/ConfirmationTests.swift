@@ -191,6 +191,25 @@ func transactionalBatch(
         stage.manual.close()
     }
 
+    @Test func `batches behind one with reused numbers are not to be sent again`() throws {
+        let stage = try Stage()
+        stage.send([transactionalBatch("unanswered", 0)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 0]])
+        #expect(stage.end(DrawnLog.marker(commits: false)) == KafkaError.none)
+        stage.send([transactionalBatch("gap", 2)])
+        #expect(try stage.answers() == [[45, -1]])
+        stage.send([transactionalBatch("new", 0), transactionalBatch("behind", 2)])
+        #expect(try stage.answers() == [[59, -1], [59, -1]])
+        stage.send([transactionalBatch("gap", 2, epoch: 1)])
+        #expect(try stage.answers() == [[45, -1]])
+        // The refused one may have been only a late repetition: a producer in order goes on.
+        stage.send([transactionalBatch("next", 1)])
+        stage.verifier.answer(.none)
+        #expect(try stage.answers() == [[0, 2]])
+        stage.manual.close()
+    }
+
     @Test func `the refusal of a late batch does not hit the next transaction`() throws {
         let stage = try Stage()
         stage.send([transactionalBatch("late", 0)])
