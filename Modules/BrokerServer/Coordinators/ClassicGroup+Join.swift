@@ -192,7 +192,7 @@ extension ClassicGroup {
                 protocols: request.protocols,
                 join: ticket,
                 deadline: deadline,
-                connection: request.connection
+                trustedSince: request.trustedSince
             )
         )
         schedule(deadline)
@@ -216,7 +216,7 @@ extension ClassicGroup {
         answerJoin(member, stale)
         members[member].clientID = request.clientID
         members[member].clientHost = request.clientHost
-        members[member].connection = request.connection
+        members[member].trustedSince = request.trustedSince
         members[member].sessionTimeout = request.sessionTimeout
         members[member].rebalanceTimeout = request.rebalanceTimeout
         members[member].protocols = request.protocols
@@ -261,7 +261,7 @@ extension ClassicGroup {
     ) {
         let old = members[member]
         // A late join would fence the very client that has sent it.
-        guard request.connection >= old.connection else {
+        guard request.trustedSince >= old.trustedSince else {
             return refuse(request, ticket, .coordinatorLoadInProgress)
         }
         let oldLeader = leader

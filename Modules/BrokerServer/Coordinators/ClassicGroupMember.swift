@@ -47,7 +47,7 @@ struct ClassicGroupMember: Equatable, Sendable {
     /// When the session ends, unless something is heard before.
     var deadline: NIODeadline
     /// Since when the connection of its last join is trusted: see `ConnectionTrust`.
-    var connection = NIODeadline.distantPast
+    var trustedSince = NIODeadline.distantPast
 
     /// Whether silence is expected: a client that waits for an answer sends no heartbeats.
     var isWaiting: Bool { !isNew && (join != nil || sync != nil) }

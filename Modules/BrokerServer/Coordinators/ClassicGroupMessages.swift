@@ -20,7 +20,7 @@ struct JoinRequest: Sendable {
     /// How many partitions a topic has; 0 if there is no such topic, or the client may not see it.
     var partitionCount: @Sendable (TopicName) -> Int = { _ in 0 }
     /// Since when its connection is trusted: see `ConnectionTrust`.
-    var connection = NIODeadline.distantPast
+    var trustedSince = NIODeadline.distantPast
 }
 
 /// A member as its leader gets to see it.

@@ -34,7 +34,7 @@ extension ConsumerGroupCoordinator {
         case .success(let partition):
             var join = joinRequest(request, client)
             join.partitionCount = partitionCount
-            join.connection = client.connection
+            join.trustedSince = client.trustedSince
             partition.join(request.groupId, join, completion: respond)
         case .failure(let error):
             respond(JoinAnswer(error: error, memberID: request.memberId))

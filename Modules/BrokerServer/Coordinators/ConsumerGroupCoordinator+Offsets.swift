@@ -18,7 +18,7 @@ extension ConsumerGroupCoordinator {
             generation: request.generationIdOrMemberEpoch,
             understandsMissingGroup: transaction == nil && client.apiVersion >= 9,
             isTransactional: transaction != nil,
-            connection: client.connection
+            trustedSince: client.trustedSince
         )
         let offsets = offsets(in: request)
         /// Puts the results of the offsets that were tried back between those that were not.

@@ -9,5 +9,5 @@ struct CoordinatorClient: Sendable {
     /// The client's address, as Kafka prints it: `/127.0.0.1`.
     var clientHost: String
     /// Since when its connection is trusted: see `ConnectionTrust`.
-    var connection = NIODeadline.distantPast
+    var trustedSince = NIODeadline.distantPast
 }

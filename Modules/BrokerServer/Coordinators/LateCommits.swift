@@ -17,11 +17,11 @@ struct LateCommits {
     private var newest: [Int: NIODeadline] = [:]
 
     /// Notes a commit; false if its sender has committed on a newer connection.
-    mutating func admit(_ sender: Sender, connection: NIODeadline) -> Bool {
+    mutating func admit(_ sender: Sender, trustedSince: NIODeadline) -> Bool {
         let key = sender.hashValue
-        if let known = newest[key], connection <= known { return connection == known }
+        if let known = newest[key], trustedSince <= known { return trustedSince == known }
         if newest.count >= Self.sendersMax { newest = [:] }
-        newest[key] = connection
+        newest[key] = trustedSince
         return true
     }
 }
@@ -34,17 +34,17 @@ extension OffsetsPartition {
         by committer: Committer,
         in transaction: OffsetsTransaction? = nil
     ) -> Bool {
-        guard let connection = committer.connection else { return true }
+        guard let trustedSince = committer.trustedSince else { return true }
         if let transaction {
             // Such a transaction has an epoch of its own.
             if transaction.adds { return true }
             return lateCommits.admit(
                 .producer(transaction.producerID, epoch: transaction.producerEpoch, group: id),
-                connection: connection
+                trustedSince: trustedSince
             )
         }
         guard committer.generation >= 0,
-            !lateCommits.admit(.member(committer.memberID, group: id), connection: connection)
+            !lateCommits.admit(.member(committer.memberID, group: id), trustedSince: trustedSince)
         else { return true }
         // A member with a pool of connections is not troubled as long as it goes forward.
         return offsets.allSatisfy { one in

@@ -23,8 +23,8 @@ struct Committer: Equatable, Sendable {
     var understandsMissingGroup = false
     /// Whether the offsets are part of a transaction (TxnOffsetCommit).
     var isTransactional = false
-    /// `trustedSince` of the request; nil if it has no connection.
-    var connection: NIODeadline?
+    /// See `ConnectionTrust`; nil if the request has no connection.
+    var trustedSince: NIODeadline?
 }
 
 /// The transaction in which offsets are committed.

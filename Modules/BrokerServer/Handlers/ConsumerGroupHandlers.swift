@@ -344,7 +344,7 @@ extension CoordinatorClient {
             apiVersion: request.version,
             clientID: request.clientID,
             clientHost: "/\(request.connection.peer)",
-            connection: request.trustedSince
+            trustedSince: request.trustedSince
         )
     }
 }

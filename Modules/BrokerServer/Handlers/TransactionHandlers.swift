@@ -297,6 +297,6 @@ extension Broker {
             refuseTransactions(of: request.connection)
             return completion(.refused(TransactionRefusals.error))
         }
-        coordinate(asked, of: id, connection: request.trustedSince, completion: completion)
+        coordinate(asked, of: id, trustedSince: request.trustedSince, completion: completion)
     }
 }

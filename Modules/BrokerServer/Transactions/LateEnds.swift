@@ -12,20 +12,20 @@ struct LateEnds {
 
     /// Notes a request whose turn has come; false if it may be meant for an earlier transaction.
     ///
-    /// - Parameter connection: its `trustedSince`; nil if no client has sent the request.
+    /// - Parameter trustedSince: see `ConnectionTrust`; nil if no client has sent the request.
     mutating func admit(
         _ request: TransactionRequest,
         of id: String,
         _ current: TransactionMetadata?,
-        connection: NIODeadline?
+        trustedSince: NIODeadline?
     ) -> Bool {
-        guard let connection, let current else { return true }
+        guard let trustedSince, let current else { return true }
         switch request {
         case .add(let producer, _, _) where producer == current.producer:
-            newest[id] = max(newest[id] ?? connection, connection)
+            newest[id] = max(newest[id] ?? trustedSince, trustedSince)
             return true
         case .end(let producer, _, let version) where producer == current.producer:
-            return version >= 2 || connection >= (newest[id] ?? connection)
+            return version >= 2 || trustedSince >= (newest[id] ?? trustedSince)
         default: return true
         }
     }

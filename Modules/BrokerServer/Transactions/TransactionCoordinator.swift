@@ -99,13 +99,13 @@ final class TransactionCoordinator {
     func perform(
         _ request: TransactionRequest,
         of id: String,
-        connection: NIODeadline? = nil,
+        trustedSince: NIODeadline? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         switch partition(of: id) {
         case .failure(let error): completion(.refused(error))
         case .success(let partition):
-            partition.perform(request, of: id, connection: connection, completion: completion)
+            partition.perform(request, of: id, trustedSince: trustedSince, completion: completion)
         }
     }
 
@@ -147,11 +147,16 @@ extension Broker {
     func coordinate(
         _ request: TransactionRequest,
         of id: String,
-        connection: NIODeadline? = nil,
+        trustedSince: NIODeadline? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         ask(shard(coordinating: id, in: .transactionState)) { broker, answer in
-            broker.transactions.perform(request, of: id, connection: connection, completion: answer)
+            broker.transactions.perform(
+                request,
+                of: id,
+                trustedSince: trustedSince,
+                completion: answer
+            )
         } then: {
             completion($0)
         }

@@ -98,8 +98,8 @@ final class TransactionsPartition {
         var request: TransactionRequest
         var completions: [(TransactionAnswer) -> Void]
         let deadline: NIODeadline
-        /// `trustedSince` of the client's connection; nil if a broker asks.
-        var connection: NIODeadline?
+        /// See `ConnectionTrust`; nil if a broker asks.
+        var trustedSince: NIODeadline?
 
         func answer(_ answer: TransactionAnswer) {
             for completion in completions { completion(answer) }
@@ -202,12 +202,12 @@ extension TransactionsPartition {
     func perform(
         _ request: TransactionRequest,
         of id: String,
-        connection: NIODeadline? = nil,
+        trustedSince: NIODeadline? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         let deadline = surroundings.clock().uptime + settings.waitMax
         var job = Job(id: id, request: request, completions: [completion], deadline: deadline)
-        job.connection = connection
+        job.trustedSince = trustedSince
         take(job)
     }
 
@@ -218,7 +218,8 @@ extension TransactionsPartition {
         if let error = unavailable { return job.refuse(error) }
         let current = store[job.id]
         guard isFree(job.id) || verifiesStoredPartition(job, current) else { return park(job) }
-        guard lateEnds.admit(job.request, of: job.id, current, connection: job.connection) else {
+        guard lateEnds.admit(job.request, of: job.id, current, trustedSince: job.trustedSince)
+        else {
             return job.refuse(.concurrentTransactions)
         }
         if current == nil, case .initialize(_, _, let user) = job.request,
@@ -293,7 +294,7 @@ extension TransactionsPartition {
 
     /// Lets a request wait for the end of a change.
     private func park(_ job: Job) {
-        if let last = parked[job.id]?.last, last.connection == job.connection,
+        if let last = parked[job.id]?.last, last.trustedSince == job.trustedSince,
             let both = last.request.joined(with: job.request)
         {
             let place = (parked[job.id]?.count ?? 1) - 1

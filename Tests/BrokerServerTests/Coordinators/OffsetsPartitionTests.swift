@@ -163,7 +163,7 @@ final class OffsetsPartitionDriver {
         )
         var committer = Committer(memberID: member, instanceID: nil, generation: generation)
         committer.isTransactional = transaction != nil
-        committer.connection = connection.map { NIODeadline.uptimeNanoseconds($0) }
+        committer.trustedSince = connection.map { NIODeadline.uptimeNanoseconds($0) }
         table.commit(id, [one], by: committer, in: transaction) { answer.value = $0 }
         return answer
     }

@@ -15,7 +15,7 @@ extension ConsumerGroupCoordinator {
     ) {
         var beat = MemberHeartbeat(request, client)
         beat.visibility = visibility
-        beat.connection = client.connection
+        beat.trustedSince = client.trustedSince
         // Since version 1 clients make their ids themselves.
         if client.apiVersion == 0, beat.memberID.isEmpty, beat.epoch == MemberHeartbeat.joining {
             beat.memberID = freshMemberID(client.clientID)

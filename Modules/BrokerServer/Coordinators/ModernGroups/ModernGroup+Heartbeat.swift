@@ -10,10 +10,10 @@ extension ModernGroup {
         let oldID = try identify(beat)
         var member = members[oldID] ?? newMember()
         // A late one would free partitions that the member has got since. A leave is not repeated.
-        guard beat.epoch < 0 || beat.connection >= member.connection else {
+        guard beat.epoch < 0 || beat.trustedSince >= member.trustedSince else {
             throw GroupRefusal(.coordinatorLoadInProgress, "The member has a newer connection.")
         }
-        member.connection = beat.connection
+        member.trustedSince = beat.trustedSince
         let isJoining = beat.epoch == MemberHeartbeat.joining
         // A member that joins names all that it wants, even if its leave has never arrived.
         if isJoining { member.subscription = MemberSubscription() }

@@ -24,7 +24,7 @@ struct ModernMember: Sendable {
     /// Whether it was told to send its heartbeats in short intervals.
     var isAttentive = false
     /// Since when the connection of its last heartbeat is trusted: see `ConnectionTrust`.
-    var connection = NIODeadline.distantPast
+    var trustedSince = NIODeadline.distantPast
 
     var isClassic: Bool { subscription.classic != nil }
     var isAway: Bool { assignment.epoch == MemberHeartbeat.away }

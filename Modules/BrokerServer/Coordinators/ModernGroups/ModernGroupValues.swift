@@ -160,7 +160,7 @@ struct MemberHeartbeat: Sendable {
     var owned: Set<GroupPartition>?
     var visibility = TopicVisibility()
     /// Since when its connection is trusted: see `ConnectionTrust`.
-    var connection = NIODeadline.distantPast
+    var trustedSince = NIODeadline.distantPast
 }
 
 /// The answer to a heartbeat.
