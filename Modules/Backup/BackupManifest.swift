@@ -146,6 +146,23 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     }
 }
 
+extension BackupManifest.Topic {
+    /// Whether `retention.bytes` may delete keys of the restored topic that the original has.
+    ///
+    /// Each run adds the values that are new, and none is taken out. In a restore they all come
+    /// at once, sooner than compaction can remove the old ones.
+    ///
+    /// - Parameter settings: all that count for the restored topic, also those of its cluster.
+    public func mayLoseKeys(settings: [String: String]) -> Bool {
+        guard let policy = settings["cleanup.policy"], policy.contains("compact"),
+            policy.contains("delete"),
+            // No limit is -1.
+            let kept = settings["retention.bytes"].flatMap({ UInt64($0) })
+        else { return false }
+        return partitions.contains { $0.files.reduce(UInt64(0)) { $0 &+ $1.bytes } > kept }
+    }
+}
+
 extension BackupManifest {
     /// Whether a run at `now` may come too late for records that delete keys which this backup has.
     ///

@@ -93,6 +93,21 @@ import Testing
         #expect(manifest.lacks == ["orders-0 lacks all from offset 102 on: no leader answered"])
     }
 
+    @Test func `a compacted topic may lose keys if its backup has more than it keeps`() throws {
+        let (_, manifest) = try Self.make(MemoryFiles(), batches: 50, fileBytesMax: 500)
+        let topic = manifest.topics[0]
+        let size = topic.partitions[0].files.reduce(0) { $0 + Int($1.bytes) }
+        func mayLose(_ policy: String, keeping bytes: Int) -> Bool {
+            topic.mayLoseKeys(settings: ["cleanup.policy": policy, "retention.bytes": "\(bytes)"])
+        }
+        #expect(mayLose("compact,delete", keeping: size - 1))
+        #expect(!mayLose("compact,delete", keeping: size))
+        #expect(!mayLose("compact,delete", keeping: -1))
+        #expect(!mayLose("compact", keeping: size - 1))
+        // The original has deleted the same records.
+        #expect(!mayLose("delete", keeping: size - 1))
+    }
+
     @Test func `what was written survives a loss of power, and is read as it was`() throws {
         let files = MemoryFiles()
         let (folder, manifest) = try Self.make(files, batches: 50, fileBytesMax: 500)

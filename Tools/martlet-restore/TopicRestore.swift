@@ -70,6 +70,15 @@ final class TopicRestore: Sendable {
         try await adopt(topic.settings, isWritten: true)
         let (count, expired) = state.withLock { ($0.recordCount, $0.expiredCount) }
         print("restored topic '\(name)': \(Words.count(count, "record"))")
+        if topic.mayLoseKeys(settings: await allSettings()) {
+            Terminal.say(
+                """
+                martlet restore: warning: the backup of '\(name)' has more than its \
+                retention.bytes, so keys may be deleted before old values are compacted away. To \
+                keep them, delete the topic and restore it with --no-retention
+                """
+            )
+        }
         guard expired > 0 else { return }
         Terminal.say(
             """
@@ -80,14 +89,20 @@ final class TopicRestore: Sendable {
         )
     }
 
-    /// The time before which the topic's settings let records go; 0 if they keep all.
-    private func oldestKept() async -> Int64 {
-        // What the backup does not say, the cluster decides. A warning is no reason to fail.
+    /// The settings of the backup, and those of the cluster where the backup has none.
+    private func allSettings() async -> [String: String] {
+        // They are only for warnings, which are no reason to fail.
         var settings = topic.settings
         for config in (try? await client.configs(ofTopic: name)) ?? []
         where settings[config.name] == nil {
             settings[config.name] = config.value
         }
+        return settings
+    }
+
+    /// The time before which the topic's settings let records go; 0 if they keep all.
+    private func oldestKept() async -> Int64 {
+        let settings = await allSettings()
         guard settings["cleanup.policy"]?.contains("delete") != false,
             let age = settings["retention.ms"].flatMap({ Int64($0) }), age >= 0
         else { return 0 }
