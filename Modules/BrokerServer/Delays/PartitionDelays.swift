@@ -18,6 +18,8 @@ final class PartitionDelays {
     private var counted = 0
     /// The oldest entry that was needed at the last look.
     private var needed: LogIndex?
+    /// Whether messages were held since the last look; all of them may be gone by the next one.
+    private var hasHeld = false
 
     init(_ partition: Partition, _ service: DelayService) {
         self.partition = partition
@@ -46,6 +48,7 @@ final class PartitionDelays {
         body(&held) { if isLed { changes.append($0) } }
         service.count(held.weight - counted)
         counted = held.weight
+        if counted > 0 { hasHeld = true }
         if !changes.isEmpty { leader?.take(changes) }
     }
 
@@ -73,7 +76,7 @@ final class PartitionDelays {
         guard ticks % 10 == 0 else { return }
         let first = held.firstNeededEntry
         // Files may have stayed only for messages that have gone or moved since.
-        if first != needed { partition.forgetEntries() }
-        needed = first
+        if first != needed || (first == nil && hasHeld) { partition.forgetEntries() }
+        (needed, hasHeld) = (first, false)
     }
 }

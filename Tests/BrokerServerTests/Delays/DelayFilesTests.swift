@@ -1,0 +1,52 @@
+import InterBrokerProtocol
+import KafkaProtocol
+import Metadata
+import Model
+import NIOCore
+import RaftHost
+import RaftLog
+import Testing
+
+@testable import BrokerServer
+
+@Suite(.timeLimit(.minutes(2))) struct DelayFilesTests {
+    /// A replica that catches up sees messages come and go as quickly as this.
+    @Test func `files go if their messages have come and gone between two looks`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let configs = ["martlet.delay.enable": "true"]
+        try await broker.reference.run {
+            $0.topicCreator.create(
+                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
+            )
+        }
+        await broker.waitForLeaders(of: "t")
+        let client = try await broker.client()
+        let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"])])
+        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        var request = ListDelayedMessagesRequest()
+        (request.topicName, request.countMax) = ("t", 10)
+        typealias Response = ListDelayedMessagesResponse
+        let list = try await client.call(.listDelayedMessages, 0, request, Response.self)
+        let id = UInt64(try #require(list.messages.first).messageId)
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
+            broker.shard.table.partition("t", 0)?.endSegment(now: broker.unixMilliseconds)
+        }
+        try await eventually {
+            try await broker.reference.run {
+                ($0.shard.table.partition("t", 0)?.retention.stateBytes ?? 0) > 0
+            }
+        }
+        try await broker.reference.run { broker in
+            guard let leader = broker.shard.table.partition("t", 0)?.delays?.leader else { return }
+            leader.cancel([id]) { _, _ in }
+        }
+        let index = LogIndex(id >> 20)
+        try await eventually {
+            try await broker.reference.run {
+                ($0.shard.table.partition("t", 0)?.replica?.log.firstIndex ?? 0) > index
+            }
+        }
+        try await broker.stop()
+    }
+}
