@@ -93,7 +93,9 @@ struct Recover: ToolCommand {
                 let others = partitions.filter { !Self.isInternal($0) }
                 outcomes += try await recover(others, client) { partition in
                     let own = readers.filter { $0.partition == partition }
-                    return await Self.setBack(own, shownEnd: read[partition], client)
+                    let isBack = await Self.setBack(own, shownEnd: read[partition], client)
+                    await Self.tellOfTransactions(in: partition, before: read[partition], client)
+                    return isBack
                 }
                 let areSetBack = try outcomes.map { try $0.get() }
                 guard isFinished, !areSetBack.contains(false) else { throw Self.groupsLeft }
@@ -140,6 +142,27 @@ struct Recover: ToolCommand {
             }
             return .success(await setBack(partition))
         }
+    }
+
+    /// Warns of a transaction that has begun before the best copy's end: its marker may be lost.
+    private static func tellOfTransactions(
+        in partition: PartitionName,
+        before end: Int64?,
+        _ client: ClusterClient
+    ) async {
+        // The first question waits until the new leader answers.
+        guard let end, let latest = try? await client.offsets(of: [partition], at: .latest),
+            let stable = await client.lastStableOffsets(of: [partition])[partition],
+            stable < min(end, latest[partition] ?? 0)
+        else { return }
+        let place = "\(partition.topic)/\(partition.partition)"
+        Terminal.say(
+            """
+            martlet topic: warning: a transaction is open in \(partition) from offset \(stable) \
+            on. If its end is lost, committed readers wait, and its producer's next transaction \
+            decides it. Look before producers go on: martlet txn describe --partition \(place)
+            """
+        )
     }
 
     /// Asks for the recovery of a partition; gives the reason if that is refused.
