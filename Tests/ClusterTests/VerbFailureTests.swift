@@ -47,6 +47,7 @@ extension ClusterTests {
                 try await Self.produceWithoutAnswers(cluster)
                 try await Self.failBackup(cluster)
                 try await Self.restoreOldRecords(cluster)
+                try await Self.restoreBeyondSizeLimit(cluster)
                 try await Self.restoreWithoutGroup(cluster)
                 try await Self.retryEmptyLetter(cluster)
                 try await Self.trimShortPartition(cluster)
@@ -136,7 +137,10 @@ extension ClusterTests {
         }
 
         /// A backup of 300 records from 1970 with a gap behind each, as transactions leave it.
-        private static func makeBackup(_ path: String) throws {
+        private static func makeBackup(
+            _ path: String,
+            settings: [String: String] = ["retention.ms": "604800000"]
+        ) throws {
             let folder = BackupFolder(path)
             var partition = BackupManifest.Partition(id: 0, first: 0, end: 600)
             var writer = BackupWriter(folder, topic: "paid", partition)
@@ -150,7 +154,6 @@ extension ClusterTests {
             try writer.finish()
             partition.files = writer.takeFiles()
             var manifest = BackupManifest(cluster: "", time: 1)
-            let settings = ["retention.ms": "604800000"]
             manifest.topics = [
                 .init(
                     name: "paid",
@@ -181,6 +184,20 @@ extension ClusterTests {
             guard kept.isSuccess else { return }
             try await eventually("the topic keeps its records") {
                 try await cluster.succeed("topic", "describe kept").contains("retention.ms=-1")
+            }
+        }
+
+        private static func restoreBeyondSizeLimit(_ cluster: TestCluster) async throws {
+            let folder = "\(cluster.directory)/large"
+            let settings = ["cleanup.policy": "compact,delete", "retention.bytes": "1000"]
+            try makeBackup(folder, settings: settings)
+            let restored = try await cluster.attempt("restore", "\(folder) --as table")
+            let advice = "martlet topic alter table --config retention.bytes=1000"
+            try #require(restored.isSuccess, "\(restored.report)")
+            #expect(restored.errors.contains(advice))
+            try await eventually("the topic is compacted, and has no limit") {
+                let shown = try await cluster.succeed("topic", "describe table")
+                return shown.contains("retention.bytes=-1") && shown.contains("compact,delete")
             }
         }
 

@@ -58,6 +58,7 @@ final class TopicRestore: Sendable {
         }
         do {
             lifted += try await client.keepTimes(in: name)
+            if try await liftSizeLimit() { lifted.removeAll { $0.name == "retention.bytes" } }
             try await writeRecords(expired: 0..<oldestKept())
         } catch {
             Terminal.say(
@@ -70,15 +71,6 @@ final class TopicRestore: Sendable {
         try await adopt(topic.settings, isWritten: true)
         let (count, expired) = state.withLock { ($0.recordCount, $0.expiredCount) }
         print("restored topic '\(name)': \(Words.count(count, "record"))")
-        if topic.mayLoseKeys(settings: await allSettings()) {
-            Terminal.say(
-                """
-                martlet restore: warning: the backup of '\(name)' has more than its \
-                retention.bytes, so keys may be deleted before old values are compacted away. To \
-                keep them, delete the topic and restore it with --no-retention
-                """
-            )
-        }
         guard expired > 0 else { return }
         Terminal.say(
             """
@@ -91,13 +83,30 @@ final class TopicRestore: Sendable {
 
     /// The settings of the backup, and those of the cluster where the backup has none.
     private func allSettings() async -> [String: String] {
-        // They are only for warnings, which are no reason to fail.
+        // A user without the right to read settings may restore all the same.
         var settings = topic.settings
         for config in (try? await client.configs(ofTopic: name)) ?? []
         where settings[config.name] == nil {
             settings[config.name] = config.value
         }
         return settings
+    }
+
+    /// Switches `retention.bytes` off for good if it could delete keys; false if it could not.
+    private func liftSizeLimit() async throws -> Bool {
+        let settings = await allSettings()
+        guard topic.mayLoseKeys(settings: settings), let limit = settings["retention.bytes"]
+        else { return false }
+        let outcomes = try await client.alter(topics: [name], set: [("retention.bytes", "-1")])
+        if let error = outcomes.first?.error { throw error }
+        Terminal.say(
+            """
+            martlet restore: warning: '\(name)' is without its retention.bytes, which could delete \
+            keys before their old values are compacted away. Set it again when the topic is \
+            smaller: martlet topic alter \(name) --config retention.bytes=\(limit)
+            """
+        )
+        return true
     }
 
     /// The time before which the topic's settings let records go; 0 if they keep all.
