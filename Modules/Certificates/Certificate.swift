@@ -39,6 +39,26 @@ public struct Certificate: Equatable, Sendable {
         try self.init(certificate)
     }
 
+    /// Reads all certificates of a text, in their order; there must be one.
+    public static func all(pem text: String) throws(CertificateError) -> [Certificate] {
+        let begin = "-----BEGIN CERTIFICATE-----"
+        var all = [try Certificate(pem: text)]
+        for part in text.split(separator: begin, omittingEmptySubsequences: false).dropFirst(2) {
+            all.append(try Certificate(pem: begin + part))
+        }
+        return all
+    }
+
+    /// The authority that has signed this certificate, if that ends first and so ends this one too.
+    ///
+    /// Of several with the same key, the one that ends last counts.
+    public func limitingAuthority(among others: [Certificate]) -> Certificate? {
+        let signers = others.filter { (try? isSigned(by: $0)) == true }
+        guard let last = signers.max(by: { $0.validity.notAfter < $1.validity.notAfter })
+        else { return nil }
+        return last.validity.notAfter < validity.notAfter ? last : nil
+    }
+
     /// Reads libcrypto's object, which stays the caller's.
     init(_ certificate: OpaquePointer) throws(CertificateError) {
         pem = try PEMText.write("write a certificate") { PEM_write_bio_X509($0, certificate) }

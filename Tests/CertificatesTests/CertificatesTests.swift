@@ -44,6 +44,18 @@ import Testing
         #expect(try !self.authority().hasSigned(certificate), "of the same name, another key")
     }
 
+    @Test func `a certificate ends with the authority that stands behind it in its file`() throws {
+        let brief = try CertificateAuthority(name: "Brief", validity: Validity(now: now, days: 1))
+        let long = try authority()
+        let limited = try brief.issue(template()).certificate
+        let text = limited.pem + long.certificate.pem + brief.certificate.pem
+        let chain = try Certificate.all(pem: text)
+        #expect(chain == [limited, long.certificate, brief.certificate])
+        #expect(limited.limitingAuthority(among: chain) == brief.certificate)
+        #expect(try long.issue(template()).certificate.limitingAuthority(among: chain) == nil)
+        #expect(try Certificate.all(pem: "a note\n" + limited.pem) == [limited])
+    }
+
     @Test func `texts are read as they were written`() throws {
         let authority = try authority()
         #expect(try Certificate(pem: authority.certificate.pem) == authority.certificate)

@@ -13,14 +13,17 @@ enum ServerProbe {
 
     private static let patience = TimeAmount.seconds(5)
 
-    /// Connects, begins to speak TLS, and hangs up when the server has shown its certificate.
-    static func certificate(of address: Address) async throws -> Certificate {
+    /// Connects, begins to speak TLS, and hangs up when the server has shown its certificates.
+    ///
+    /// - Returns: its own first, then those of authorities.
+    static func chain(of address: Address) async throws -> [Certificate] {
         var settings = TLSConfiguration.makeClientConfiguration()
-        // It is looked at, and nothing is sent.
-        settings.certificateVerification = .none
+        // They are looked at, and nothing is sent. Only one who verifies gets to see them all.
+        settings.certificateVerification = .noHostnameVerification
+        settings.trustRoots = .certificates([])
         let context = try NIOSSLContext(configuration: settings)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let answer = loop.makePromise(of: [UInt8].self)
+        let answer = loop.makePromise(of: [NIOSSLCertificate].self)
         let limit = loop.scheduleTask(in: patience) {
             answer.fail(
                 Failure(description: "no answer in \(patience.nanoseconds / 1_000_000_000) s")
@@ -35,9 +38,13 @@ enum ServerProbe {
                         try channel.pipeline.syncOperations.addHandlers([
                             NIOSSLClientHandler(
                                 context: context,
-                                serverHostname: serverName(address.host)
+                                serverHostname: serverName(address.host),
+                                customVerificationCallback: { shown, verdict in
+                                    answer.succeed(shown)
+                                    verdict.succeed(.certificateVerified)
+                                }
                             ),
-                            CertificateHandler(answer),
+                            FailureHandler(answer),
                         ])
                     }
                 }
@@ -48,7 +55,7 @@ enum ServerProbe {
             throw Failure(description: "nobody answers")
         }
         defer { channel.close(promise: nil) }
-        return try Certificate(der: try await answer.futureResult.get())
+        return try await answer.futureResult.get().map { try Certificate(der: $0.toDERBytes()) }
     }
 
     /// What stands in the greeting: a name, never an address.
@@ -58,24 +65,13 @@ enum ServerProbe {
     }
 }
 
-/// Waits for the end of the handshake.
-private final class CertificateHandler: ChannelInboundHandler {
+/// Ends the wait if the connection ends before certificates are shown.
+private final class FailureHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    private let answer: EventLoopPromise<[UInt8]>
+    private let answer: EventLoopPromise<[NIOSSLCertificate]>
 
-    init(_ answer: EventLoopPromise<[UInt8]>) { self.answer = answer }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        do {
-            // There is one from the event on that ends the handshake.
-            let pipeline = context.pipeline.syncOperations
-            guard let certificate = try pipeline.nioSSL_peerCertificate() else { return }
-            answer.succeed(try certificate.toDERBytes())
-        } catch {
-            answer.fail(error)
-        }
-    }
+    init(_ answer: EventLoopPromise<[NIOSSLCertificate]>) { self.answer = answer }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         answer.fail(ServerProbe.Failure(description: "it does not speak TLS"))

@@ -54,7 +54,7 @@ struct Status: ToolCommand {
             for address in addresses {
                 group.addTask {
                     do {
-                        let found = try await ServerProbe.certificate(of: address)
+                        let found = try await ServerProbe.chain(of: address)
                         return CertificateRow(place: "\(address)", found, now)
                     } catch {
                         return CertificateRow(place: "\(address)", problem: "\(error)")
@@ -129,8 +129,8 @@ struct Status: ToolCommand {
             .map { name in
                 let path = "\(folder)/\(name)"
                 do {
-                    let certificate = try Certificate(pem: try SmallFiles.read(path) ?? "")
-                    return CertificateRow(place: path, certificate, now)
+                    let chain = try Certificate.all(pem: try SmallFiles.read(path) ?? "")
+                    return CertificateRow(place: path, chain, now)
                 } catch let failure as ToolFailure {
                     return CertificateRow(place: path, problem: failure.message)
                 } catch {
@@ -185,12 +185,19 @@ struct CertificateRow: Encodable, Sendable {
     /// Why there is nothing to show.
     var problem: String?
 
-    init(place: String, _ certificate: Certificate, _ now: Int64) {
+    /// The row of the first certificate; the authority that has signed it may be among the others.
+    init(place: String, _ chain: [Certificate], _ now: Int64) {
         self.place = place
-        name = certificate.commonName
+        guard let certificate = chain.first else {
+            problem = "it shows no certificate"
+            return
+        }
+        let above = certificate.limitingAuthority(among: chain)
+        let note = above.map { " (ends with its authority \($0.commonName))" } ?? ""
+        name = certificate.commonName + note
         issuer = certificate.issuerName
         serial = certificate.serial
-        setEnd(certificate.validity.notAfter, now)
+        setEnd((above ?? certificate).validity.notAfter, now)
     }
 
     /// The rows of what a daemon tells.
