@@ -12,6 +12,7 @@ public struct ControllerMetrics: Sendable {
     let withoutLeader: GaugeMetric
     let hangingWrites: GaugeMetric
     let hangingReads: GaugeMetric
+    let leftOut: GaugeMetric
     let reconcilerPending: GaugeMetric
     let pushes: CounterMetric
     let pushesFailed: CounterMetric
@@ -27,6 +28,7 @@ public struct ControllerMetrics: Sendable {
         withoutLeader = registry.gauge(.partitionsWithoutLeader)
         hangingWrites = registry.gauge(.troubles, ["kind": "hanging_writes"])
         hangingReads = registry.gauge(.troubles, ["kind": "hanging_reads"])
+        leftOut = registry.gauge(.troubles, ["kind": "left_out"])
         reconcilerPending = registry.gauge(.reconcilerPending)
         pushes = registry.counter(.metadataPushes, ["result": "ok"])
         pushesFailed = registry.counter(.metadataPushes, ["result": "error"])
@@ -42,11 +44,12 @@ public struct ControllerMetrics: Sendable {
     }
 
     /// Updates the numbers of partitions in the cluster that lack a leader or copies, and whether
-    /// this controller can write and read.
+    /// this controller can write and read, and takes part in the controllers' work.
     public func show(_ health: ClusterHealth, failsToRead: Bool = false) {
         underReplicated.set(health.underReplicated)
         withoutLeader.set(health.withoutLeader)
         hangingWrites.set(health.hasHangingDisk ? 1 : 0)
         hangingReads.set(failsToRead ? 1 : 0)
+        leftOut.set(health.isMember && health.controllers == .led ? 0 : 1)
     }
 }

@@ -17,4 +17,17 @@ import Testing
             #expect(lines.contains("martlet_troubles{kind=\"hanging_reads\"} \(1 - value)"))
         }
     }
+
+    @Test func `a controller without its data or without a leader has a trouble`() {
+        let registry = MetricsRegistry()
+        let metrics = ControllerMetrics(registry)
+        var (wiped, cutOff) = (ClusterHealth(), ClusterHealth())
+        wiped.isMember = false
+        cutOff.controllers = .leaderless
+        for (health, value) in [(wiped, 1), (ClusterHealth(), 0), (cutOff, 1)] {
+            metrics.show(health)
+            let lines = registry.prometheusText().split(separator: "\n").map { String($0) }
+            #expect(lines.contains("martlet_troubles{kind=\"left_out\"} \(value)"))
+        }
+    }
 }

@@ -170,7 +170,9 @@ public struct Finding: Encodable, Equatable, Sendable {
             Finding(
                 what: "Controller \(away.id) is away, or runs without its data.",
                 advice: "systemctl status controllerd there says which; start it if it does not "
-                    + "run. If its data are lost, and it is waiting to be added: "
+                    + "run. If it knows no leader, look at the network and the certificates "
+                    + "between it and the others. "
+                    + "If its data are lost, and it is waiting to be added: "
                     + "martlet cluster replace-controller \(away.id)"
             )
         }
