@@ -125,11 +125,13 @@ struct AlertRule {
             name: "DaemonAway",
             severity: .warning,
             patience: "5m",
+            // A daemon that was removed from the targets has no `up` any more.
             expression: "count by (instance, daemon) "
-                + "(last_over_time(\(MetricName.buildInfo.text)[1d])) "
+                + "(last_over_time(\(MetricName.buildInfo.text)[1d])) and on (instance) up "
                 + "unless on (instance) \(MetricName.buildInfo.text)",
             summary: "{{ $labels.daemon }} at {{ $labels.instance }} does not answer",
-            advice: "systemctl status {{ $labels.daemon }} there says why."
+            advice: "systemctl status {{ $labels.daemon }} there says why. "
+                + "If it is gone for good, take it out of the targets of Prometheus."
         ),
         AlertRule(
             name: "BrokerNeedsAttention",

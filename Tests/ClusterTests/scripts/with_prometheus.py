@@ -65,7 +65,7 @@ STATES = {
     ),
     "SeriesMissing": ("45m", {DROPPED: "0+4x60"}),
     "VersionsDiffer": ("25h", {build("a", "1"): "1x1600", build("b", "2"): "1x1600"}),
-    "DaemonAway": ("20m", {build("a", "1"): "1x10 stale"}),
+    "DaemonAway": ("20m", {build("a", "1"): "1x10 stale", f"up{{{PLACE}}}": "1x10 0x20"}),
     "BrokerNeedsAttention": ("10m", {TROUBLE: "1x60"}),
     "ClockWrong": ("10m", {CLOCK: f"{DAY}+60x60"}),
     "DiskFull": ("5m", {f"martlet_disk_state{{{PLACE}}}": "2x60"}),
@@ -90,6 +90,8 @@ MORE_STATES = [
 # Nothing is wrong: no alert fires.
 HEALTHY = {
     build("a", "1"): "1x60",
+    build("decommissioned", "1"): "1x10 stale",
+    'up{instance="decommissioned"}': "1x10 0x10 stale",
     f"martlet_partitions_without_leader{{{PLACE}}}": "0x60",
     f"martlet_partitions_under_replicated{{{PLACE}}}": "0x60",
     f"martlet_controller_leader{{{PLACE}}}": "1x60",
