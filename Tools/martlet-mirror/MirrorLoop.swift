@@ -319,9 +319,22 @@ struct MirrorLoop {
                 let now = try await topics.look()
                 if now != found { return now }
                 if await hasShortCopy(session) { return found }
+                await tellOfSilentLeader(found)
                 lastLook = .now
             }
             try await tellProgress(session, &mark)
+        }
+    }
+
+    /// Says why a leader there cannot be asked: the consumer tries again without a word.
+    private func tellOfSilentLeader(_ found: MirroredTopics.Found) async {
+        guard let ends = try? await source.offsets(of: found.partitions, at: .latest),
+            let name = found.partitions.first(where: { ends[$0] == nil })
+        else { return }
+        do {
+            _ = try await source.offset(of: name, at: .latest)
+        } catch {
+            Terminal.say("martlet mirror: \(name) cannot be read there, and has to wait: \(error)")
         }
     }
 
