@@ -64,6 +64,27 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a decommission that is cancelled elsewhere ends`() async throws {
+            try await TestCluster.run("cancelled") { cluster in
+                try await cluster.succeed("topic", "create one --replication-factor 1")
+                try await cluster.succeed("cluster", "reassign one --to 1")
+                // A move to a broker that is away does not end.
+                #expect(try await cluster.broker(3).stop() == .status(0))
+                try await cluster.succeed("cluster", "reassign one --to 3 --no-wait")
+                let tool = try Places.product("martlet-cluster")
+                let arguments = ["decommission", "1", "--bootstrap", cluster.bootstrap]
+                let directory = cluster.directory
+                async let waiting = runCommand(tool, arguments, in: directory)
+                try await eventually("broker 1 is leaving") {
+                    try await cluster.succeed("cluster", "status").contains("decommissioned")
+                }
+                try await cluster.succeed("cluster", "decommission 1 --cancel")
+                let result = try await waiting
+                #expect(result.exit == .status(1), "\(result.report)")
+                #expect(result.errors.contains("broker 1 stays"), "\(result.report)")
+            }
+        }
+
         @Test func `a new broker gets its share, and a decommissioned one goes, under load`()
             async throws
         {

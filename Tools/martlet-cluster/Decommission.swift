@@ -94,17 +94,28 @@ struct Decommission: ToolCommand {
             // What is blocked may wait for a move that is under way.
             if plan.blockedCount > 0, idleLooks >= Self.idleLooksMax { throw failure(plan) }
             try await Task.sleep(for: .milliseconds(500))
-            plan = try await client.plan(.broker(id))
+            plan = try await look(client)
         }
         for _ in 0..<Self.removalLooksMax where plan.isKnown {
             try await Task.sleep(for: .milliseconds(500))
-            plan = try await client.plan(.broker(id))
+            plan = try await look(client)
         }
         print(state(plan))
         if plan.isKnown {
             // One of an older release, or the only one.
             print("it runs on: stop brokerd there, and the cluster removes it")
         }
+    }
+
+    /// How far it is; the controllers also make a plan for a broker that stays.
+    private func look(_ client: ClusterClient) async throws -> BalanceDescription {
+        let plan = try await client.plan(.broker(id))
+        guard plan.isKnown, !plan.leavingBrokers.contains(id) else { return plan }
+        throw ToolFailure(
+            .refused,
+            "broker \(id) stays: somebody has cancelled its decommission",
+            advice: "Moves that have begun go on; martlet cluster balance brings copies back."
+        )
     }
 
     /// How often to poll for the removal of an empty broker; 10 s in all.
