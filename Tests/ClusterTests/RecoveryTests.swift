@@ -29,6 +29,7 @@ extension ClusterTests {
                 let recovered = try await cluster.run("martlet-cluster", command + ["--yes"])
                 try #require(recovered.isSuccess, "\(recovered.report)")
                 print(recovered.output, terminator: "")
+                #expect(recovered.output.contains("chown -R martlet: "))
                 let again = try await cluster.run("martlet-cluster", command + ["--yes"])
                 #expect(again.exit == .status(1), "it is not empty any more")
                 try controller.start()

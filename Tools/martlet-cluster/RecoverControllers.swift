@@ -86,7 +86,9 @@ struct RecoverControllers: ToolCommand {
         } catch {
             throw ToolFailure(.refused, "\(settings.dataDirectory): \(error)", advice: advice)
         }
-        print("\(settings.dataDirectory) is written: start it with systemctl start controllerd")
+        // systemd changes the owner only at the usual path, and only if the top has another one.
+        print("\(settings.dataDirectory) is written. Give it to controllerd's user, and start:")
+        print("  chown -R martlet: \(settings.dataDirectory) && systemctl start controllerd")
         print("Should partitions stay without a leader then, restart their brokers one by one.")
     }
 
