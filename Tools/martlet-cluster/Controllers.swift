@@ -53,6 +53,7 @@ struct AddController: ToolCommand {
     static func follow(_ id: Int32, _ waits: Bool, _ client: ClusterClient) async throws {
         guard waits else { return print("controller \(id) is to be filled, and then votes") }
         var said = ""
+        var silentLooks = 0
         while true {
             let quorum = try await client.describeControllers()
             let found = quorum.controllers.filter { $0.id == id }
@@ -70,8 +71,18 @@ struct AddController: ToolCommand {
             let now = learner.end > 0 ? "is being filled" : "is added; waiting for it to catch up"
             if now != said { print("controller \(id) \(now)") }
             said = now
+            silentLooks = learner.isActive ? 0 : silentLooks + 1
+            // Five seconds.
+            if silentLooks == 25 { Terminal.say(Self.warning(ofSilent: id)) }
             try await Task.sleep(for: .milliseconds(200))
         }
+    }
+
+    private static func warning(ofSilent id: Int32) -> String {
+        """
+        martlet cluster: the leader does not hear controller \(id); journalctl -u controllerd \
+        there says why. Its list `controllers` has to name the others. Still waiting.
+        """
     }
 
     /// `the controllers are 1,2,3`.
