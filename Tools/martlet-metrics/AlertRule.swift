@@ -60,10 +60,12 @@ struct AlertRule {
             name: "NoBrokerOnline",
             severity: .critical,
             patience: "5m",
-            expression: "max(\(MetricName.brokers.text){state=\"online\"}) == 0",
-            summary: "The controllers hear no broker",
-            advice: "If the brokers run, the controllers may have lost their data and begun a new "
-                + "cluster: martlet cluster doctor says so."
+            // Of each leader: one controller may begin a new cluster beside the others.
+            expression: "\(MetricName.brokers.text){state=\"online\"} == 0 "
+                + "and on (instance) \(MetricName.controllerLeader.text) > 0",
+            summary: "The controller at {{ $labels.instance }} leads, and hears no broker",
+            advice: "If the brokers run, it may have lost its data and begun a new cluster. See "
+                + "martlet cluster doctor, and ADDING CONTROLLERS in martlet-operations(7)."
         ),
         AlertRule(
             name: "PartitionsUnderReplicated",
@@ -139,7 +141,8 @@ struct AlertRule {
             patience: "5m",
             expression: "\(MetricName.troubles.text) > 0",
             summary: "{{ $labels.instance }} has trouble of the kind {{ $labels.kind }}",
-            advice: "martlet cluster doctor says what it is, and what to do."
+            advice: "martlet cluster doctor says what it is, and what to do. For left_out, see "
+                + "systemctl status controllerd there: the doctor knows only members."
         ),
         AlertRule(
             name: "ClockWrong",

@@ -36,6 +36,13 @@ def build(instance, version):
     return f'martlet_build_info{{instance="{instance}",daemon="brokerd",version="{version}"}}'
 
 
+def leader(instance, brokers):
+    return {
+        f'martlet_controller_leader{{instance="{instance}"}}': "1x60",
+        f'martlet_brokers{{instance="{instance}",state="online"}}': f"{brokers}x60",
+    }
+
+
 def syncs(bound):
     return f'martlet_wal_sync_duration_seconds_bucket{{{PLACE},le="{bound}"}}'
 
@@ -44,7 +51,7 @@ def syncs(bound):
 STATES = {
     "PartitionsWithoutLeader": ("5m", {f"martlet_partitions_without_leader{{{PLACE}}}": "3x60"}),
     "NoControllerLeads": ("5m", {f"martlet_controller_leader{{{PLACE}}}": "0x60"}),
-    "NoBrokerOnline": ("10m", {f'martlet_brokers{{{PLACE},state="online"}}': "0x60"}),
+    "NoBrokerOnline": ("10m", leader("a", brokers=0)),
     "PartitionsUnderReplicated": (
         "15m",
         {f"martlet_partitions_under_replicated{{{PLACE}}}": "3x60"},
@@ -82,6 +89,7 @@ STATES = {
 # Further states in which an alert fires, and only once.
 MORE_STATES = [
     ("NoControllerLeads", ("10m", {f"martlet_controller_leader{{{PLACE}}}": "1x5 stale"})),
+    ("NoBrokerOnline", ("10m", {**leader("a", brokers=3), **leader("b", brokers=0)})),
     ("DataDamaged", ("20m", {FOUND: "0x70", REPAIRED: "0x10 1x60"})),
     ("DataDamaged", ("20m", {FOUND: "0x10 1x60", REPAIRED: "0x10 1x60"})),
     ("DeadLettersWait", ("20m", {DEAD: "1x60"})),
@@ -97,6 +105,8 @@ HEALTHY = {
     f"martlet_controller_leader{{{PLACE}}}": "1x60",
     f'martlet_brokers{{{PLACE},state="offline"}}': "0x60",
     f'martlet_brokers{{{PLACE},state="online"}}': "3x60",
+    'martlet_controller_leader{instance="new"}': "0x60",
+    'martlet_brokers{instance="new",state="online"}': "0x60",
     f"martlet_disk_state{{{PLACE}}}": "0x60",
     f"martlet_disk_free_bytes{{{PLACE}}}": "1000000x60",
     FOUND: "1x60",
