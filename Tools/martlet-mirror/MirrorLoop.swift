@@ -294,6 +294,14 @@ struct MirrorLoop {
         )
         var (lag, lastMove) = (session.lag(to: ends), ContinuousClock.now)
         var mark = SeenEnds(ends: ends, time: .now)
+        // Beside the loop: the wait for a silent leader would hold up the offsets of groups.
+        let watch = Task { [source, endsWhenCopied] in
+            while !endsWhenCopied {
+                try await Task.sleep(for: Self.lookPause)
+                await Self.tellOfSilentLeader(of: found.partitions, in: source)
+            }
+        }
+        defer { watch.cancel() }
         while true {
             try await Task.sleep(for: .milliseconds(100))
             if let failure = session.failure { throw failure }
@@ -321,7 +329,6 @@ struct MirrorLoop {
                 let now = try await topics.look()
                 if now != found { return now }
                 if await hasShortCopy(session) { return found }
-                await tellOfSilentLeader(found)
                 lastLook = .now
             }
             try await tellProgress(session, &mark)
@@ -329,13 +336,15 @@ struct MirrorLoop {
     }
 
     /// Says why a leader there cannot be asked: the consumer tries again without a word.
-    private func tellOfSilentLeader(_ found: MirroredTopics.Found) async {
-        guard let ends = try? await source.offsets(of: found.partitions, at: .latest),
-            let name = found.partitions.first(where: { ends[$0] == nil })
+    private static func tellOfSilentLeader(of all: [PartitionName], in source: ClusterClient) async
+    {
+        guard let ends = try? await source.offsets(of: all, at: .latest),
+            let name = all.first(where: { ends[$0] == nil })
         else { return }
         do {
             _ = try await source.offset(of: name, at: .latest)
         } catch {
+            guard !Task.isCancelled else { return }
             Terminal.say("martlet mirror: \(name) cannot be read there, and has to wait: \(error)")
         }
     }
