@@ -43,7 +43,9 @@ public struct Certificate: Equatable, Sendable {
     public static func all(pem text: String) throws(CertificateError) -> [Certificate] {
         let begin = "-----BEGIN CERTIFICATE-----"
         var all = [try Certificate(pem: text)]
-        for part in text.split(separator: begin, omittingEmptySubsequences: false).dropFirst(2) {
+        let parts = text.split(separator: begin, omittingEmptySubsequences: false).dropFirst()
+        // As for libcrypto, one that does not begin a line is part of a remark.
+        for (before, part) in zip(parts, parts.dropFirst()) where before.last?.isNewline == true {
             all.append(try Certificate(pem: begin + part))
         }
         return all

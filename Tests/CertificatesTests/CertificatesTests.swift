@@ -54,6 +54,8 @@ import Testing
         #expect(limited.limitingAuthority(among: chain) == brief.certificate)
         #expect(try long.issue(template()).certificate.limitingAuthority(among: chain) == nil)
         #expect(try Certificate.all(pem: "a note\n" + limited.pem) == [limited])
+        let remark = brief.certificate.pem.split(separator: "\n").map { "# \($0)\n" }.joined()
+        #expect(try Certificate.all(pem: limited.pem + remark) == [limited])
     }
 
     @Test func `texts are read as they were written`() throws {
