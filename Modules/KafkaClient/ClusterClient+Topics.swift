@@ -213,6 +213,24 @@ extension ClusterClient {
         return try Self.settings(in: results.first)
     }
 
+    /// Asks which settings a topic would have if it were created without any: values by name.
+    ///
+    /// - Returns: nothing if it could not be created, or the user may not read its settings.
+    public func configs(
+        ofNewTopic name: String
+    ) async throws(KafkaClientError) -> [String: String] {
+        var request = CreateTopicsRequest()
+        request.timeoutMs = Int32(clamping: options.requestTimeout.nanoseconds / 1_500_000)
+        request.validateOnly = true
+        request.topics = [.init(NewTopic(name: name, partitions: 1, replicationFactor: 1))]
+        let response: CreateTopicsResponse = try await atController(.createTopics, request) {
+            $0.topics.map(\.errorCode)
+        }
+        var values: [String: String] = [:]
+        for config in response.topics.first?.configs ?? [] { values[config.name] = config.value }
+        return values
+    }
+
     /// The settings in a broker's answer, sorted by name; throws the answer's error.
     static func settings(
         in result: DescribeConfigsResponse.DescribeConfigsResult?

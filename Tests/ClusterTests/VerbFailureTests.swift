@@ -136,6 +136,31 @@ extension ClusterTests {
             #expect(late.errors.contains("offsets 0 to 1 of brief-0 were deleted"))
         }
 
+        @Test func `a restore heeds the compaction and the limit of its cluster`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("restore-inherited", shape) { cluster in
+                try await cluster.succeed("topic", "create plain --partitions 1")
+                let words = "--config log.cleanup.policy=compact,delete"
+                try await eventually("the cluster takes the settings") {
+                    try await cluster.attempt(
+                        "cluster",
+                        "config \(words) --config log.retention.bytes=1000"
+                    ).isSuccess
+                }
+                try await eventually("the broker knows them") {
+                    try await cluster.succeed("topic", "describe plain").contains("compact,delete")
+                }
+                for (name, own) in ["a": [:], "b": ["cleanup.policy": "compact,delete"]] {
+                    let folder = "\(cluster.directory)/\(name)"
+                    try Self.makeBackup(folder, settings: own)
+                    let restored = try await cluster.attempt("restore", "\(folder) --as \(name)")
+                    #expect(restored.isSuccess, "\(restored.report)")
+                    #expect(restored.errors.contains("--config retention.bytes=1000"))
+                }
+            }
+        }
+
         /// A backup of 300 records from 1970 with a gap behind each, as transactions leave it.
         private static func makeBackup(
             _ path: String,

@@ -21,6 +21,7 @@ final class TopicRestore: Sendable {
 
     /// How many partitions are written at once.
     private static let partitionsAtOnce = 8
+    private static let noSizeLimit: Setting = ("retention.bytes", "-1")
 
     private let topic: BackupManifest.Topic
     private let commits: [BackupManifest.Commit]
@@ -48,18 +49,22 @@ final class TopicRestore: Sendable {
 
     /// Creates the topic and writes everything.
     func perform(replicationFactor: Int16?) async throws {
-        var lifted = try liftedSettings()
-        let late = try await create(replicationFactor, lifted)
+        let settings = await allSettings()
+        var lifted = try liftedSettings(settings)
+        let losesKeys = topic.mayLoseKeys(settings: settings)
+        if losesKeys { lifted.removeAll { $0.name == Self.noSizeLimit.name } }
+        let forGood: [Setting] = losesKeys ? [Self.noSizeLimit] : []
+        let late = try await create(replicationFactor, lifted + forGood)
+        if losesKeys, let limit = settings[Self.noSizeLimit.name] { warn(ofLifted: limit) }
         if (try? await client.configs(ofTopic: name)) == nil {
             Terminal.say(
-                "martlet restore: warning: records of '\(name)' may not keep their times: "
-                    + "its settings cannot be read"
+                "martlet restore: warning: records of '\(name)' may not keep their times, or be "
+                    + "deleted by limits of the cluster: its settings cannot be read"
             )
         }
         do {
             lifted += try await client.keepTimes(in: name)
-            if try await liftSizeLimit() { lifted.removeAll { $0.name == "retention.bytes" } }
-            try await writeRecords(expired: 0..<oldestKept())
+            try await writeRecords(expired: 0..<Self.oldestKept(settings))
         } catch {
             Terminal.say(
                 "martlet restore: topic '\(name)' is not whole: delete it, and begin again"
@@ -82,23 +87,15 @@ final class TopicRestore: Sendable {
     }
 
     /// The settings of the backup, and those of the cluster where the backup has none.
+    ///
+    /// They are asked for before the topic exists: what is lifted would hide those of the cluster.
     private func allSettings() async -> [String: String] {
         // A user without the right to read settings may restore all the same.
-        var settings = topic.settings
-        for config in (try? await client.configs(ofTopic: name)) ?? []
-        where settings[config.name] == nil {
-            settings[config.name] = config.value
-        }
-        return settings
+        let ofCluster = (try? await client.configs(ofNewTopic: name)) ?? [:]
+        return ofCluster.merging(topic.settings) { $1 }
     }
 
-    /// Switches `retention.bytes` off for good if it could delete keys; false if it could not.
-    private func liftSizeLimit() async throws -> Bool {
-        let settings = await allSettings()
-        guard topic.mayLoseKeys(settings: settings), let limit = settings["retention.bytes"]
-        else { return false }
-        let outcomes = try await client.alter(topics: [name], set: [("retention.bytes", "-1")])
-        if let error = outcomes.first?.error { throw error }
+    private func warn(ofLifted limit: String) {
         Terminal.say(
             """
             martlet restore: warning: '\(name)' is without its retention.bytes, which could delete \
@@ -106,12 +103,10 @@ final class TopicRestore: Sendable {
             smaller: martlet topic alter \(name) --config retention.bytes=\(limit)
             """
         )
-        return true
     }
 
     /// The time before which the topic's settings let records go; 0 if they keep all.
-    private func oldestKept() async -> Int64 {
-        let settings = await allSettings()
+    private static func oldestKept(_ settings: [String: String]) -> Int64 {
         guard settings["cleanup.policy"]?.contains("delete") != false,
             let age = settings["retention.ms"].flatMap({ Int64($0) }), age >= 0
         else { return 0 }
@@ -160,15 +155,12 @@ final class TopicRestore: Sendable {
     ///
     /// A topic may hold what it would not take from a producer: a broker makes retries and dead
     /// letters of any size, and settings change.
-    private func liftedSettings() throws -> [Setting] {
+    private func liftedSettings(_ settings: [String: String]) throws -> [Setting] {
         let size: Setting = ("max.message.bytes", "\(MessageSize.bytesMax)")
-        guard topic.settings["cleanup.policy"]?.contains("compact") == true,
-            try hasRecordWithoutKey()
+        guard settings["cleanup.policy"]?.contains("compact") == true, try hasRecordWithoutKey()
         else { return [size] }
         // Retention must not delete what compaction has kept, so it is put back last.
-        return [
-            size, ("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1"),
-        ]
+        return [size, ("cleanup.policy", "delete"), ("retention.ms", "-1"), Self.noSizeLimit]
     }
 
     private func hasRecordWithoutKey() throws -> Bool {
