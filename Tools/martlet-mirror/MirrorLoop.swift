@@ -336,8 +336,10 @@ struct MirrorLoop {
     }
 
     /// Says why a leader there cannot be asked: the consumer tries again without a word.
-    private static func tellOfSilentLeader(of all: [PartitionName], in source: ClusterClient) async
-    {
+    private static func tellOfSilentLeader(
+        of all: [PartitionName],
+        in source: ClusterClient
+    ) async {
         guard let ends = try? await source.offsets(of: all, at: .latest),
             let name = all.first(where: { ends[$0] == nil })
         else { return }
