@@ -28,12 +28,15 @@ extension ModernGroup {
             // The holder of the instance id may still read. The client asks again until the holder
             // has left or its session has ended.
             guard member.isClassic || member.isAway else { throw .coordinatorLoadInProgress }
+            // A late join would fence the very client that has sent it.
+            if request.trustedSince < member.trustedSince { throw .coordinatorLoadInProgress }
             member.comeBack()
         } else if members[memberID] != nil {
             guard member.isClassic, member.subscription.instanceID == request.instanceID else {
                 throw .unknownMemberID
             }
         }
+        member.trustedSince = request.trustedSince
         member.subscription = MemberSubscription(
             instanceID: request.instanceID,
             rackID: read.rackId,
@@ -207,6 +210,7 @@ extension ModernGroup {
             else { throw refusal }
             var member = newMember()
             member.subscription = MemberSubscription(old, read)
+            member.trustedSince = old.trustedSince
             member.target = context.topics.partitions(
                 given.assignedPartitions.map { ($0.topic, $0.partitions) }
             )
@@ -266,6 +270,7 @@ extension ModernGroup {
         var classic = ClassicGroup(id: id, image: image, settings: settings, now: context.now)
         for (place, member) in ordered.enumerated() {
             classic.members[place].protocols = member.value.subscription.classic?.protocols ?? []
+            classic.members[place].trustedSince = member.value.trustedSince
         }
         // One of the members has to learn that it is the leader, which watches the topics.
         classic.prepareRebalance(context.now)

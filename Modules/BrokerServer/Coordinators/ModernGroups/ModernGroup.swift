@@ -23,7 +23,7 @@ struct ModernMember: Sendable {
     var knowsAssignment = false
     /// Whether it was told to send its heartbeats in short intervals.
     var isAttentive = false
-    /// Since when the connection of its last heartbeat is trusted: see `ConnectionTrust`.
+    /// Since when the connection of its last heartbeat or join is trusted: see `ConnectionTrust`.
     var trustedSince = NIODeadline.distantPast
     /// By this factor its short intervals between heartbeats are longer than those of others.
     var slowness = 1

@@ -369,6 +369,22 @@ import Testing
         #expect(driver.group?.members.keys.sorted() == [other.memberID, "new"])
     }
 
+    @Test func `a late join does not fence a static member of a converted group`() throws {
+        func join(connection: UInt64) throws -> JoinAnswer {
+            var request = driver.joinRequest("")
+            request.instanceID = "one"
+            request.trustedSince = .uptimeNanoseconds(connection)
+            return try #require(driver.join(request))
+        }
+        let first = try join(connection: 2)
+        #expect(driver.sync(first, gives: all) == all)
+        try driver.answer(Driver.joining("new"))
+        #expect(try join(connection: 1).error == .coordinatorLoadInProgress)
+        let restarted = try join(connection: 4)
+        #expect(try join(connection: 3).error == .coordinatorLoadInProgress)
+        #expect(driver.group?.instances["one"] == restarted.memberID)
+    }
+
     @Test func `a converted group is loaded whatever partitions its leader has named`() throws {
         let driver = Driver { $0.partitionBytesMax = 100_000 }
         driver.world.topics.set("large", partitions: 10_000)
