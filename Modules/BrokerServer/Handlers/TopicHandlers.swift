@@ -228,9 +228,8 @@ extension TopicHandlers {
         of topic: CreateTopicsRequest.CreatableTopic,
         _ broker: Broker
     ) -> [Setting] {
-        let given = topic.configs.compactMap { config in
-            config.value.map { ConfigEntry(config.name, $0) }
-        }
+        let given = ConfigSpelling.plain(ofTopic: topic.configs.map { ($0.name, $0.value) })
+            .map { ConfigEntry($0.key, $0.value) }
         let configs = broker.metadata.topic(named: topic.name)?.configs ?? TopicConfigs(given)
         let isInternal = TopicName(topic.name)?.isInternal ?? false
         return broker.settings(ofTopic: configs, isInternal: isInternal).map { described in

@@ -68,6 +68,12 @@ struct AlterConfigsTests {
         }
         var request = CreateTopicsRequest()
         (request.topics, request.timeoutMs) = ([topic], 10_000)
+        var trial = request
+        trial.validateOnly = true
+        let told = try await broker.client()
+            .call(.createTopics, 7, trial, CreateTopicsResponse.self)
+        let setting = told.topics.first?.configs?.first { $0.name == "cleanup.policy" }
+        #expect(setting?.value == "compact,delete")
         _ = try await broker.client().call(.createTopics, 7, request, CreateTopicsResponse.self)
         #expect(try await Self.configs(broker).map(\.value) == ["compact,delete", "true"])
         let changed = try await Self.alter(

@@ -145,6 +145,9 @@ final class TestController: ControllerAccess {
                 guard let name = TopicName(topic.name), cluster.topic(name) == nil else {
                     return CreatedTopic(name: topic.name, topicID: id, errorCode: 36)
                 }
+                if request.validateOnly {
+                    return CreatedTopic(name: topic.name, topicID: id, errorCode: 0)
+                }
                 if let code = creationError {
                     return CreatedTopic(name: topic.name, topicID: id, errorCode: code)
                 }
