@@ -201,7 +201,7 @@ package enum Samples {
                 producerEpoch: 2,
                 topicName: "t",
                 partitionID: 0,
-                adds: true
+                addsPartition: true
             )
         ]),
         WriteRecordsRequest(group: 1001, batch: [1, 2, 3]),

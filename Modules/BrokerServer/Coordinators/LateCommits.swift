@@ -37,7 +37,7 @@ extension OffsetsPartition {
         guard let trustedSince = committer.trustedSince else { return true }
         if let transaction {
             // Such a transaction has an epoch of its own.
-            if transaction.adds { return true }
+            if transaction.usesTransactionsV2 { return true }
             return lateCommits.admit(
                 .producer(transaction.producerID, epoch: transaction.producerEpoch, group: id),
                 trustedSince: trustedSince

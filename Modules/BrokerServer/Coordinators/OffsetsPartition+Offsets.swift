@@ -32,9 +32,8 @@ struct OffsetsTransaction: Equatable, Sendable {
     let transactionalID: String
     let producerID: Int64
     let producerEpoch: Int16
-    /// Whether the partition of `__consumer_offsets` joins the transaction by being written to
-    /// (TxnOffsetCommit 5, KIP-890).
-    let adds: Bool
+    /// Whether the producer uses version 2 of the transaction protocol (KIP-890).
+    let usesTransactionsV2: Bool
     /// Who commits: users share the open transactions that a partition can have.
     var user = Principal.anonymous
 }

@@ -58,16 +58,16 @@ extension Partition {
             if !isConfirmed, confirmations.contains(producer.producerID) {
                 return confirm(batch, producer, acknowledgement, ticket)
             }
-            var startsAtZero = false
+            var usesTransactionsV2 = false
             if producer.kind == .transactional {
-                startsAtZero = produces.joinsByWriting(ticket)
-                if !startsAtZero, meetsLateBatch(batch, producer, ticket) {
+                usesTransactionsV2 = produces.usesTransactionsV2(ticket)
+                if !usesTransactionsV2, meetsLateBatch(batch, producer, ticket) {
                     return produces.end(ticket, .failed(.unknownProducerID))
                 }
             }
             switch producers.check(
                 producer,
-                startsAtZero: startsAtZero,
+                usesTransactionsV2: usesTransactionsV2,
                 isOldest: recentRejections.isOldest(producer)
             ) {
             case .accept where producer.kind == .transactional && !isConfirmed:
@@ -168,7 +168,7 @@ extension Partition {
             transactionalID: id,
             producerID: producer.producerID,
             epoch: producer.epoch,
-            adds: produces.joinsByWriting(ticket)
+            addsPartition: produces.usesTransactionsV2(ticket)
         )
         confirm(question) { [weak self, produces] error in
             guard let self, error != .notLeaderOrFollower else {

@@ -170,13 +170,13 @@ public struct ProducerState: Sendable {
     /// Judges a batch before it is appended.
     ///
     /// - Parameters:
-    ///   - startsAtZero: whether the producer begins each transaction with sequence 0 and a new
-    ///     epoch: then its first batch here must have sequence 0.
+    ///   - usesTransactionsV2: whether the producer begins each transaction with a new epoch.
+    ///     Then its first batch here must have sequence 0.
     ///   - isOldest: whether the producer has no earlier batch to send; asked only if no batch
     ///     of it is known and it does not begin with sequence 0.
     public func check(
         _ batch: ProducerBatch,
-        startsAtZero: Bool = false,
+        usesTransactionsV2: Bool = false,
         isOldest: @autoclosure () -> Bool = true
     ) -> Verdict {
         let known = committed[batch.producerID]
@@ -193,14 +193,14 @@ public struct ProducerState: Sendable {
         }
         if let repetition { return repetition }
         guard let standing else {
-            if startsAtZero, batch.firstSequence != 0, lostIndex == 0 { return .outOfOrder }
+            if usesTransactionsV2, batch.firstSequence != 0, lostIndex == 0 { return .outOfOrder }
             if batch.firstSequence > 0, !isOldest() { return .mayOvertake }
             return batch.kind == .transactional ? .unconfirmed : .accept
         }
         if batch.epoch < standing.epoch { return .epochFenced }
         let isNewer = batch.epoch > standing.epoch
         let expected = isNewer ? 0 : ProducerBatch.add(standing.lastSequence, 1)
-        if batch.firstSequence > 0, !isNewer, standing.lastSequence < 0, !startsAtZero {
+        if batch.firstSequence > 0, !isNewer, standing.lastSequence < 0, !usesTransactionsV2 {
             // A marker says nothing of sequence numbers: the batches before it may have gone to a
             // deleted topic of the same name, or may be forgotten.
             guard isOldest() else { return .mayOvertake }

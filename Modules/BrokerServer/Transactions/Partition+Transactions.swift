@@ -97,7 +97,7 @@ extension Partition {
     /// Lets a batch of a transaction in, which may have to be confirmed first.
     ///
     /// - Parameters:
-    ///   - adds: whether the coordinator is to add the partition to the transaction.
+    ///   - addsPartition: whether the coordinator is to add the partition to the transaction.
     ///   - user: whose share of the open and the aborted transactions is used.
     ///   - enter: called on the event loop, perhaps before this returns. After `none` it must
     ///     append the batch before it returns: a marker could come at any later time.
@@ -105,7 +105,7 @@ extension Partition {
         _ transactionalID: String,
         producerID: Int64,
         epoch: Int16,
-        adds: Bool,
+        addsPartition: Bool,
         user: Principal,
         enter: @escaping (KafkaError) -> Void
     ) {
@@ -124,7 +124,7 @@ extension Partition {
             transactionalID: transactionalID,
             producerID: producerID,
             epoch: epoch,
-            adds: adds,
+            addsPartition: addsPartition,
             user: user
         )
         confirm(question, enter)
@@ -180,7 +180,7 @@ extension Partition {
             epoch: question.epoch,
             topic: topic,
             partition: id,
-            adds: question.adds,
+            addsPartition: question.addsPartition,
             completion: answer
         )
     }

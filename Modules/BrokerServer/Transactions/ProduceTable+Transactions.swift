@@ -15,8 +15,8 @@ extension ProduceTable {
         requests[parts[part].request].transactionalID != nil
     }
 
-    /// Whether a partition joins the transaction by being written to (KIP-890).
-    func joinsByWriting(_ ticket: ProposalTicket) -> Bool {
+    /// Whether a batch's producer uses version 2 of the transaction protocol (KIP-890).
+    func usesTransactionsV2(_ ticket: ProposalTicket) -> Bool {
         requests[parts[part(ticket)].request].version >= 12
     }
 }

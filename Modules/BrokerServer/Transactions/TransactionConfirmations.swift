@@ -16,7 +16,7 @@ struct TransactionConfirmations {
         let producerID: Int64
         let epoch: Int16
         /// Whether the coordinator is to add the partition, or only say if it has been added.
-        let adds: Bool
+        let addsPartition: Bool
         /// The user whose share the transaction uses; nil where users are not told apart.
         var user: Principal?
     }

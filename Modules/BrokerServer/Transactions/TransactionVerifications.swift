@@ -35,7 +35,7 @@ final class TransactionVerifications: TransactionVerifier {
         epoch: Int16,
         topic: String,
         partition: Int32,
-        adds: Bool,
+        addsPartition: Bool,
         completion: @escaping (KafkaError) -> Void
     ) {
         guard TransactionRules.isValid(id: transactionalID) else {
@@ -48,7 +48,7 @@ final class TransactionVerifications: TransactionVerifier {
             producerEpoch: epoch,
             topicName: topic,
             partitionID: PartitionID(partition),
-            adds: adds
+            addsPartition: addsPartition
         )
         guard let group = broker.leaders.group(of: transactionalID, in: .transactionState),
             let leader = broker.leaders.leader(of: group)?.node.broker
@@ -98,7 +98,7 @@ extension Broker {
         let producer = ProducerIdentity(id: question.producerID, epoch: question.producerEpoch)
         let (topic, partition) = (question.topicName, question.partitionID.rawValue)
         let request =
-            question.adds
+            question.addsPartition
             ? TransactionRequest.add(producer, [topic: [partition]], clientVersion: 2)
             : .verify(producer, topic: topic, partition: partition)
         coordinate(request, of: question.transactionalID) { completion($0.error) }

@@ -12,8 +12,8 @@ protocol TransactionVerifier: AnyObject {
     /// Asks about one partition.
     ///
     /// - Parameters:
-    ///   - adds: whether the partition joins the transaction by being written to, as clients from
-    ///     Produce 12 and TxnOffsetCommit 5 on have it; else it must have been added before.
+    ///   - addsPartition: whether the coordinator is to add the partition (transactions V2), or
+    ///     only check that the producer has added it.
     ///   - completion: called once, on the partition's event loop, perhaps before this returns:
     ///     `none` if the transaction is under way and has the partition.
     func verify(
@@ -22,7 +22,7 @@ protocol TransactionVerifier: AnyObject {
         epoch: Int16,
         topic: String,
         partition: Int32,
-        adds: Bool,
+        addsPartition: Bool,
         completion: @escaping (KafkaError) -> Void
     )
 }

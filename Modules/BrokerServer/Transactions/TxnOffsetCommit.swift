@@ -11,7 +11,7 @@ extension OffsetsTransaction {
             transactionalID: request.transactionalId,
             producerID: request.producerId,
             producerEpoch: request.producerEpoch,
-            adds: version >= 5,
+            usesTransactionsV2: version >= 5,
             user: user
         )
     }
@@ -30,7 +30,7 @@ extension Partition {
             transaction.transactionalID,
             producerID: transaction.producerID,
             epoch: transaction.producerEpoch,
-            adds: transaction.adds,
+            addsPartition: transaction.usesTransactionsV2,
             user: transaction.user
         ) { error in
             switch error {

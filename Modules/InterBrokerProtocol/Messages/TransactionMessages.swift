@@ -79,8 +79,8 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
     public var topicName: String
     /// The partition's number in its topic.
     public var partitionID: PartitionID
-    /// Whether the partition joins the transaction by being written to; else it must be part of it.
-    public var adds: Bool
+    /// Whether the coordinator is to add the partition, or only check that it has been added.
+    public var addsPartition: Bool
 
     /// Makes a value from its fields.
     public init(
@@ -89,14 +89,14 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
         producerEpoch: Int16,
         topicName: String,
         partitionID: PartitionID,
-        adds: Bool
+        addsPartition: Bool
     ) {
         self.transactionalID = transactionalID
         self.producerID = producerID
         self.producerEpoch = producerEpoch
         self.topicName = topicName
         self.partitionID = partitionID
-        self.adds = adds
+        self.addsPartition = addsPartition
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -105,7 +105,7 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
         case producerEpoch = "producer_epoch"
         case topicName = "topic_name"
         case partitionID = "partition_id"
-        case adds
+        case addsPartition = "adds"
     }
 }
 

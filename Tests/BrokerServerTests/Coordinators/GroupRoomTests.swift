@@ -71,7 +71,12 @@ import Testing
         #expect(driver.commit(2, in: "old", metadata: "a short note").value == [nil])
         #expect(driver.commit(3, in: "old", metadata: note).value == [.invalidCommitOffsetSize])
         func transaction(_ producer: Int64) -> OffsetsTransaction {
-            .init(transactionalID: "x", producerID: producer, producerEpoch: 0, adds: false)
+            .init(
+                transactionalID: "x",
+                producerID: producer,
+                producerEpoch: 0,
+                usesTransactionsV2: false
+            )
         }
         for (producer, error) in [(7, nil), (7, nil), (8, KafkaError.invalidCommitOffsetSize)] {
             let answer = driver.commit(4, in: "old", transaction: transaction(Int64(producer)))

@@ -11,7 +11,7 @@ extension OffsetsPartitionDriver {
             transactionalID: "id-\(producer)",
             producerID: producer,
             producerEpoch: 0,
-            adds: false
+            usesTransactionsV2: false
         )
     }
 

@@ -491,7 +491,7 @@ private final class TrustingVerifier: TransactionVerifier {
         epoch: Int16,
         topic: String,
         partition: Int32,
-        adds: Bool,
+        addsPartition: Bool,
         completion: @escaping (KafkaError) -> Void
     ) { completion(.none) }
 }

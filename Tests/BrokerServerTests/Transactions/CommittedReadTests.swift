@@ -16,7 +16,7 @@ import Testing
             epoch: Int16,
             topic: String,
             partition: Int32,
-            adds: Bool,
+            addsPartition: Bool,
             completion: @escaping (KafkaError) -> Void
         ) { completion(.none) }
     }

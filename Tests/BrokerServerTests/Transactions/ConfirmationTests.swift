@@ -15,7 +15,7 @@ final class ManualVerifier: TransactionVerifier {
     struct Question: Equatable {
         let producerID: Int64
         let epoch: Int16
-        let adds: Bool
+        let addsPartition: Bool
     }
 
     /// All that were asked so far.
@@ -28,10 +28,12 @@ final class ManualVerifier: TransactionVerifier {
         epoch: Int16,
         topic: String,
         partition: Int32,
-        adds: Bool,
+        addsPartition: Bool,
         completion: @escaping (KafkaError) -> Void
     ) {
-        questions.append(Question(producerID: producerID, epoch: epoch, adds: adds))
+        questions.append(
+            Question(producerID: producerID, epoch: epoch, addsPartition: addsPartition)
+        )
         completions.append(completion)
     }
 
@@ -106,7 +108,7 @@ func transactionalBatch(
     @Test func `all batches of a producer wait for one answer and keep their order`() throws {
         let stage = try Stage()
         stage.send((0..<4).map { transactionalBatch("\($0)", $0) })
-        #expect(stage.verifier.questions == [.init(producerID: 7, epoch: 0, adds: false)])
+        #expect(stage.verifier.questions == [.init(producerID: 7, epoch: 0, addsPartition: false)])
         #expect(try stage.answers().isEmpty && stage.partition.highWatermark == 0)
         stage.verifier.answer(.none)
         #expect(try stage.answers() == [[0, 0], [0, 1], [0, 2], [0, 3]])
@@ -133,7 +135,7 @@ func transactionalBatch(
                 id,
                 producerID: 7,
                 epoch: 0,
-                adds: true,
+                addsPartition: true,
                 user: .anonymous
             ) {
                 result = $0
@@ -296,7 +298,7 @@ func transactionalBatch(
         stage.send([transactionalBatch("3", 3)], version: 12)
         #expect(try stage.answers(version: 12) == [[45, -1]])
         stage.send([transactionalBatch("0", 0)], version: 12)
-        #expect(stage.verifier.questions == [.init(producerID: 7, epoch: 0, adds: true)])
+        #expect(stage.verifier.questions == [.init(producerID: 7, epoch: 0, addsPartition: true)])
         stage.verifier.answer(.none)
         #expect(try stage.answers(version: 12) == [[0, 0]])
         stage.manual.close()
@@ -321,7 +323,7 @@ func transactionalBatch(
                 transactionalID: "x",
                 producerID: producer,
                 producerEpoch: 0,
-                adds: true,
+                usesTransactionsV2: true,
                 user: Principal(name)
             )
             stage.partition.confirm(transaction) { result = $0 }
@@ -362,7 +364,13 @@ func transactionalBatch(
         func begins(_ id: Int64, epoch: Int16 = 0, of user: Principal, writes: Bool = true) -> Bool
         {
             var result: KafkaError?
-            partition.enterTransaction("x", producerID: id, epoch: epoch, adds: true, user: user) {
+            partition.enterTransaction(
+                "x",
+                producerID: id,
+                epoch: epoch,
+                addsPartition: true,
+                user: user
+            ) {
                 result = $0
             }
             if result == nil { stage.verifier.answer(.none) }
@@ -422,7 +430,7 @@ func transactionalBatch(
     // MARK: The questions alone
 
     private func question(_ epoch: Int16 = 0) -> TransactionConfirmations.Question {
-        .init(transactionalID: "x", producerID: 7, epoch: epoch, adds: false)
+        .init(transactionalID: "x", producerID: 7, epoch: epoch, addsPartition: false)
     }
 
     @Test func `a question that nobody answers is asked again`() {

@@ -127,7 +127,7 @@ struct DrawnLog {
         log.write(Log.batch(0))
         log.write(Log.marker(epoch: 1, version: 2))
         #expect(log.state.check(Log.batch(1)) == .epochFenced)
-        #expect(log.state.check(Log.batch(1, epoch: 1), startsAtZero: true) == .outOfOrder)
+        #expect(log.state.check(Log.batch(1, epoch: 1), usesTransactionsV2: true) == .outOfOrder)
         #expect(log.state.check(Log.batch(0, epoch: 1)) == .unconfirmed)
     }
 
@@ -165,11 +165,11 @@ struct DrawnLog {
     @Test func `who begins each transaction at zero begins nowhere else`() {
         var log = Log()
         #expect(log.state.check(Log.batch(3)) == .unconfirmed)
-        #expect(log.state.check(Log.batch(3), startsAtZero: true) == .outOfOrder)
-        #expect(log.state.check(Log.batch(0), startsAtZero: true) == .unconfirmed)
+        #expect(log.state.check(Log.batch(3), usesTransactionsV2: true) == .outOfOrder)
+        #expect(log.state.check(Log.batch(0), usesTransactionsV2: true) == .unconfirmed)
         // What is missing may be what this partition has lost.
         log.state.lose(index: 4)
-        #expect(log.state.check(Log.batch(3), startsAtZero: true) == .unconfirmed)
+        #expect(log.state.check(Log.batch(3), usesTransactionsV2: true) == .unconfirmed)
     }
 
     @Test func `markers are judged by both epochs`() {

@@ -251,7 +251,7 @@ import Testing
             epoch: 0,
             topic: "far",
             partition: 0,
-            adds: true
+            addsPartition: true
         ) { _ in }
         stage.manual.settle()
         try #require(stage.others.calls.count == 2)
@@ -262,7 +262,7 @@ import Testing
             producerEpoch: 0,
             topicName: "far",
             partitionID: 0,
-            adds: true
+            addsPartition: true
         )
         var answers: [KafkaError] = []
         for marker in markers { broker.markers.take(marker) { answers.append($0) } }
@@ -327,7 +327,7 @@ import Testing
             epoch: 0,
             topic: "far",
             partition: 0,
-            adds: true
+            addsPartition: true
         ) { answer = $0 }
         #expect(answer == .invalidRequest)
         stage.manual.close()

@@ -297,19 +297,22 @@ import Testing
         let (broker, client) = try await start(shards: 2)
         let producer = try await initialize(client)
         _ = try await add(client, producer)
-        func verify(_ partition: PartitionID, epoch: Int16 = 0, adds: Bool) -> VerifiedPartition {
+        func verify(_ partition: PartitionID, epoch: Int16 = 0, addsPartition: Bool)
+            -> VerifiedPartition
+        {
             VerifiedPartition(
                 transactionalID: "payments",
                 producerID: producer.producerId,
                 producerEpoch: epoch,
                 topicName: "t",
                 partitionID: partition,
-                adds: adds
+                addsPartition: addsPartition
             )
         }
         let questions = [
-            verify(0, adds: false), verify(7, adds: false), verify(7, adds: true),
-            verify(0, epoch: 3, adds: true),
+            verify(0, addsPartition: false), verify(7, addsPartition: false),
+            verify(7, addsPartition: true),
+            verify(0, epoch: 3, addsPartition: true),
         ]
         var codes: [Int16] = []
         for question in questions {

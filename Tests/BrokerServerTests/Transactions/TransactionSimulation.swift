@@ -168,17 +168,17 @@ private final class CredulousVerifier: TransactionVerifier {
         epoch: Int16,
         topic: String,
         partition: Int32,
-        adds: Bool,
+        addsPartition: Bool,
         completion: @escaping (KafkaError) -> Void
     ) {
-        guard adds else { return completion(.none) }
+        guard addsPartition else { return completion(.none) }
         honest?.verify(
             transactionalID,
             producerID: producerID,
             epoch: epoch,
             topic: topic,
             partition: partition,
-            adds: adds,
+            addsPartition: addsPartition,
             completion: completion
         )
     }
