@@ -106,12 +106,9 @@ struct MirroredGroups {
     }
 
     /// Whether a group's partition has no leader; asking would cost a timeout for each group.
-    ///
-    /// - Source: Kafka chooses it by `Utils.abs(name.hashCode()) % count`.
     static func lacksCoordinator(_ group: String, leaders: [Int32]) -> Bool {
         guard !leaders.isEmpty else { return false }
-        let hash = group.utf16.reduce(Int32(0)) { $0 &* 31 &+ Int32($1) }
-        return leaders[hash == .min ? 0 : Int(hash.magnitude) % leaders.count] < 0
+        return leaders[Int(coordinatorPartition(for: group, of: Int32(leaders.count)))] < 0
     }
 
     /// Leaves out topics that are new here: with an offset of the old one a group skips records.

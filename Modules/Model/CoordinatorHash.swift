@@ -5,8 +5,11 @@ func javaHash(_ text: String) -> Int32 {
     text.utf16.reduce(0) { $0 &* 31 &+ Int32($1) }
 }
 
-/// The partition that a key belongs to, as `Utils.abs(hash) % count` chooses it.
-func coordinatorPartition(for key: String, of count: Int32) -> Int32 {
+/// The partition of an internal topic whose leader coordinates a group or a transactional id.
+///
+/// - Parameter count: the partitions of that topic; at least 1.
+/// - Source: Kafka's `Utils.abs(key.hashCode()) % count`.
+public func coordinatorPartition(for key: String, of count: Int32) -> Int32 {
     precondition(count > 0, "\(count) partitions")
     let hash = javaHash(key)
     return (hash == Int32.min ? 0 : abs(hash)) % count
