@@ -12,6 +12,7 @@ extension ConsumerGroupCoordinator {
         in transaction: OffsetsTransaction? = nil,
         answer: @escaping (OffsetCommitResponse) -> Void
     ) {
+        typealias Place = OffsetsPartition.OffsetPlace
         let committer = Committer(
             memberID: request.memberId,
             instanceID: request.groupInstanceId,
@@ -21,7 +22,7 @@ extension ConsumerGroupCoordinator {
             trustedSince: client.trustedSince
         )
         let offsets = offsets(in: request)
-        /// Puts the results of the offsets that were tried back between those that were not.
+        /// Answers for all partitions; `results` has only those that exist, in the same order.
         func respond(_ results: [KafkaError?]) {
             var rest = results[...]
             var response = OffsetCommitResponse()
@@ -33,7 +34,7 @@ extension ConsumerGroupCoordinator {
                         .OffsetCommitResponsePartition()
                     result.partitionIndex = asked.partitionIndex
                     let isKnown = tried.contains(
-                        TriedPartition(topic: topic.name, partition: asked.partitionIndex)
+                        Place(topic: topic.name, partition: asked.partitionIndex)
                     )
                     let error = isKnown ? rest.popFirst() ?? nil : .unknownTopicOrPartition
                     result.errorCode = error.code
@@ -43,7 +44,7 @@ extension ConsumerGroupCoordinator {
             }
             answer(response)
         }
-        let tried = Set(offsets.map { TriedPartition(topic: $0.topic, partition: $0.partition) })
+        let tried = Set(offsets.map { Place(topic: $0.topic, partition: $0.partition) })
         switch partition(of: request.groupId) {
         case .success(let partition):
             partition.commit(
@@ -159,10 +160,4 @@ extension ConsumerGroupCoordinator {
         }
         return asked.map { ($0.topic, $0.partitions.once(by: \.self)) }
     }
-}
-
-/// A partition of an OffsetCommit that exists.
-private struct TriedPartition: Hashable {
-    let topic: String
-    let partition: Int32
 }

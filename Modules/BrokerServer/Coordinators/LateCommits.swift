@@ -10,7 +10,7 @@ struct LateCommits {
         case producer(Int64, epoch: Int16, group: String)
     }
 
-    /// How many senders are remembered; more than that are all forgotten.
+    /// The most senders that are remembered; a full table is emptied.
     private static let sendersMax = 10_000
 
     /// The newest connection by the hash of its sender, whose names may be long.
@@ -36,7 +36,7 @@ extension OffsetsPartition {
     ) -> Bool {
         guard let trustedSince = committer.trustedSince else { return true }
         if let transaction {
-            // Such a transaction has an epoch of its own.
+            // Each transaction has its own epoch then, which fences late commits.
             if transaction.usesTransactionsV2 { return true }
             return lateCommits.admit(
                 .producer(transaction.producerID, epoch: transaction.producerEpoch, group: id),
@@ -46,7 +46,7 @@ extension OffsetsPartition {
         guard committer.generation >= 0,
             !lateCommits.admit(.member(committer.memberID, group: id), trustedSince: trustedSince)
         else { return true }
-        // A member with a pool of connections is not troubled as long as it goes forward.
+        // A member may use several connections, so accept a commit that sets no offset back.
         return offsets.allSatisfy { one in
             // An offset that is on its way into the log may be a higher one.
             let place = OffsetPlace(topic: one.topic, partition: one.partition)

@@ -22,7 +22,7 @@ final class DelayLeader {
     private lazy var letters = DueMessageWriter(.dead, self)
     private lazy var checks = HalfChecks(self)
     private var isMoving = false
-    /// So many bytes the move has still to write, at least, before the oldest segment can go.
+    /// The move must still write at least this many bytes before the oldest segment can go.
     private var bytesToMove = 0
     /// When messages were last moved, and how many bytes the partition had applied by then.
     private var lastMove: (time: Int64, bytes: UInt64)?

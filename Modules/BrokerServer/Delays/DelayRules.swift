@@ -39,7 +39,7 @@ struct DelayRules: Equatable, Sendable {
     static let headersMax = 1_000
     private static let reasonBytesMax = 256
     private static let historyLinesMax = 10
-    /// So much of the end of a history is read: more than its lines have if a broker wrote them.
+    /// Only this many bytes at the end of a history are read; brokers write shorter histories.
     private static let historyBytesMax = 4_096
 
     /// Whether uncompressed records may have a header of Martlet's; far cheaper than to read them.

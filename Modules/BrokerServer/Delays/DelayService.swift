@@ -74,7 +74,7 @@ final class DelayService {
     private var nextWaitingLine: [HeldMessage.Kind: Int64] = [:]
 
     private static let bytesUnderWayMax = 16 << 20
-    /// A shorter message counts as so long: it is as much work for the loop.
+    /// Each message counts as at least this many bytes: a shorter one is no less work.
     private static let messageBytesMin = 256
     /// A batch is about as much work as so many of its messages.
     private static let batchSteps = 20

@@ -35,10 +35,10 @@ final class DueMessageWriter {
     private static let bytesMax = 1 << 20
     /// What a record may have in a batch beside its stored bytes.
     private static let recordBytesMore = 48
-    /// Between two batches, unless the first was full: so that few carry many messages.
+    /// The pause after a batch that was not full, so that the next one gathers more messages.
     private static let gatheringMilliseconds: Int64 = 8
     private static let pauses: (first: Int64, last: Int64) = (50, 5_000)
-    /// So long a message must seem damaged before it is given up: wrong reads may pass.
+    /// How long a message must seem damaged before it is given up: the next read may succeed.
     private static let damageMilliseconds: Int64 = 60_000
 
     init(_ kind: HeldMessage.Kind, _ leader: DelayLeader) {
@@ -212,7 +212,9 @@ extension DueMessageWriter {
     /// They have the time of this moment: with their own, retention might delete them at once.
     private static func batch(of found: [ReadMessage], _ rules: RecordRules, now: Int64) -> [UInt8]
     {
-        var builder = RecordBatchBuilder(capacity: found.reduce(64) { $0 + $1.length + 48 })
+        var builder = RecordBatchBuilder(
+            capacity: found.reduce(64) { $0 + $1.length + recordBytesMore }
+        )
         if rules.usesAppendTime { builder.attributes = .logAppendTime }
         for one in found {
             let record = one.record

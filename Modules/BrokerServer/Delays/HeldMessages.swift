@@ -48,7 +48,7 @@ struct HeldMessages: Sendable {
 
     /// A half message takes about so many times the memory of another one.
     static let halfWeight = 10
-    /// A message counts once more for each time it has so many bytes: that limits the disk, too.
+    /// A message's weight grows by 1 for this many bytes, so the limit protects the disk, too.
     static let bytesPerWeight = 4_096
     private static let segmentEndsMax = 256
 

@@ -144,8 +144,8 @@ extension Partition {
         case .outOfOrder where lateBatches.followsReuse(producer):
             produces.end(ticket, .failed(.unknownProducerID))
         case .outOfOrder: produces.end(ticket, .failed(.outOfOrderSequenceNumber))
-        // Only `mayOvertake` gets here. A producer sends its oldest batch again first; if that is
-        // this one, it is taken then.
+        // Earlier batches may still come, so the producer has to retry. It begins with its oldest
+        // batch, which is then accepted. `judge` handles the other two verdicts itself.
         case .mayOvertake, .unconfirmed, .accept:
             recentRejections.noteIfOldest(producer)
             produces.end(ticket, .failed(.notEnoughReplicas))

@@ -171,7 +171,8 @@ extension Partition {
 
     /// The error if a client names another leader epoch than this replica's; -1 names no epoch.
     func epochError(_ clientEpoch: Int32) -> KafkaError? {
-        // No leader has epoch 0. A client that leaves the field at 0 can read a new topic of Kafka.
+        // Some clients leave the field at 0, which works with a new topic in Kafka. No leader here
+        // has epoch 0, so it counts as no epoch.
         guard clientEpoch > 0 else { return nil }
         if clientEpoch < leaderEpoch { return .fencedLeaderEpoch }
         if clientEpoch > leaderEpoch { return .unknownLeaderEpoch }

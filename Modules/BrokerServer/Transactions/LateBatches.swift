@@ -17,7 +17,7 @@ struct LateBatches {
         case mixed(epoch: Int16)
     }
 
-    /// How many producers are remembered; more than that are all forgotten.
+    /// The most producers that are remembered; a full table is emptied.
     private static let producersMax = 1_000
 
     /// The producers whose last marker was an abort.

@@ -2,14 +2,15 @@ import Model
 import NIOCore
 import RecordBatch
 
-/// For whom a producer id was made; while clients need rights, the id itself says so.
+/// The owner of a producer id; if the cluster checks rights, the owner is a part of the id.
 ///
 /// Every reader of a topic sees the ids of its producers. With one of them another writer could
 /// fence that producer, or have its next batch dropped as a duplicate. Since the owner is part of
 /// the id, every broker can check it, and nothing has to be stored.
 ///
 /// - Shape: bit 52 set, 16 bits for the owner, 36 bits for the number from the controllers. Such
-///   an id is exact in JSON, too. Other ids belong to nobody. Two users in 65,535 are one owner.
+///   an id is exact in JSON, too. Other ids belong to nobody. The owner is a hash: two users
+///   have the same one with a chance of 1 in 65,535.
 struct ProducerOwner: Equatable {
     private let tag: Int64
 

@@ -46,7 +46,7 @@ extension ProducerState {
 
     /// Whether a marker's number says that it has ended its transaction already.
     ///
-    /// Markers that are not committed need no look: the next transaction begins only after that.
+    /// Only committed markers matter: the next transaction cannot begin before that commit.
     private func isCommitted(_ marker: TransactionMarker) -> Bool {
         guard marker.number > 0, let known = committed[marker.producerID] else { return false }
         return marker.coordinatorEpoch == known.coordinatorEpoch

@@ -34,7 +34,7 @@ final class TransactionMarkers: TransactionMarkerSender {
 
     private unowned let broker: Broker
     private let calls: BrokerCalls<EndedTransaction, Int16>
-    /// For what is passed on; if that stood in `calls`, two brokers could wait for each other.
+    /// Calls that are passed on for others; with one queue, two brokers could wait for each other.
     private let relayed: BrokerCalls<EndedTransaction, Int16>
     /// Hundreds of transactions may time out at once, each with hundreds of partitions.
     private let budget: TurnBudget

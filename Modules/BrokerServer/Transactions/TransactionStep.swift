@@ -286,7 +286,7 @@ enum TransactionRules {
         )
     }
 
-    /// The decision; without partitions nobody has to be told of it.
+    /// The record of a commit or abort; a transaction without partitions is complete at once.
     private static func prepared(
         _ current: TransactionMetadata,
         commits: Bool,

@@ -9,7 +9,7 @@ import NIOCore
 final class TransactionVerifications: TransactionVerifier {
     private unowned let broker: Broker
     private let calls: BrokerCalls<VerifiedPartition, Int16>
-    /// For what is passed on; if that stood in `calls`, two brokers could wait for each other.
+    /// Calls that are passed on for others; with one queue, two brokers could wait for each other.
     private let relayed: BrokerCalls<VerifiedPartition, Int16>
 
     init(_ broker: Broker) {

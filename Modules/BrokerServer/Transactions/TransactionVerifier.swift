@@ -4,7 +4,7 @@ import Model
 /// Asks a transaction's coordinator whether a partition belongs to the transaction.
 ///
 /// The leader of a partition asks before the first record of a transaction enters its log: a late
-/// batch would else open a transaction that nobody ends.
+/// batch would otherwise open a transaction that nobody ends.
 ///
 /// - Thread: the partition's event loop.
 /// - Source: KIP-890.

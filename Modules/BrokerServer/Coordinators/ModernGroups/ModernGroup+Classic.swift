@@ -75,7 +75,7 @@ extension ModernGroup {
         guard kind == .consumer, request.protocolType == Self.consumerProtocolType,
             request.protocols.count <= settings.protocolsMax,
             let read = request.protocols.first?.subscription,
-            // They may be left alone in the group, and then have to agree.
+            // If the group becomes classic again, its members need a common protocol.
             commonProtocol(among: request.protocols, without: request.memberID) != nil
         else { throw .inconsistentGroupProtocol }
         return read

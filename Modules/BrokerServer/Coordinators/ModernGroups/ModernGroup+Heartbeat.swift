@@ -9,7 +9,8 @@ extension ModernGroup {
     mutating func admit(_ beat: MemberHeartbeat, _ context: GroupContext) throws(GroupRefusal) {
         let oldID = try identify(beat)
         var member = members[oldID] ?? newMember()
-        // A late one would free partitions that the member has got since. A leave is not repeated.
+        // A late heartbeat would free partitions that the member has got since. A leave is always
+        // accepted, because clients do not send it again.
         guard beat.epoch < 0 || beat.trustedSince >= member.trustedSince else {
             throw GroupRefusal(.coordinatorLoadInProgress, "The member has a newer connection.")
         }

@@ -60,7 +60,9 @@ struct UniformAssignor {
         return held.map { Set($0.values.joined()) }
     }
 
-    /// Lets members keep what they still read; gives the rest, what few can read first.
+    /// Lets members keep the partitions of topics that they still read.
+    ///
+    /// - Returns: the other partitions, beginning with those that the fewest teams can read.
     private mutating func keepPrevious() -> [(audience: Int, partition: GroupPartition)] {
         var places: [TopicID: Int] = [:]
         for (place, topic) in input.topics.enumerated() { places[topic.id] = place }
