@@ -56,7 +56,7 @@ struct ShareStep: Equatable, Sendable {
     var renewals: [ShareRun] = []
     /// How many records each event has.
     var counts: [ShareEvent: Int64] = [:]
-    /// Whether it locks a record that must be the only one of its answer.
+    /// Whether it locks records that must be the only ones of their answer.
     var isAlone = false
 
     fileprivate mutating func add(_ run: ShareRun, as event: ShareEvent? = nil) {
@@ -161,6 +161,7 @@ extension ShareDeliveries {
             end: lockEnd
         )
         let loneFailures = loneFailures(rules)
+        let partSizes = partSizes(rules, now)
         var (step, taken) = (ShareStep(), Int64(0))
         for batch in batches where taken < wish.recordsMax {
             while let run = free.last, run.first <= batch.last {
@@ -171,12 +172,14 @@ extension ShareDeliveries {
                 } else {
                     let isNew = part.first >= end
                     let goesAlone = loneFailures.contains { part.awaitsLastTry(after: $0, rules) }
+                    let sizeMax = goesAlone ? 1 : partSizes[part.deliveries]
+                    room.locks = min(room.locks, sizeMax ?? .max)
                     let count = min(part.count, room.locks - taken, isNew ? room.new : .max)
-                    guard count > 0, !goesAlone || taken == 0 else { return step }
-                    part.last = part.first + (goesAlone ? 0 : count - 1)
+                    guard count > 0 else { return step }
+                    part.last = part.first + count - 1
                     part.deliveries = Int16(clamping: Int(part.deliveries) + 1)
                     step.add(part.with(.locked(lock)), as: .delivered)
-                    step.isAlone = goesAlone
+                    if sizeMax != nil { step.isAlone = true }
                     if goesAlone { return step }
                     taken += count
                     if isNew { room.new -= count }
@@ -188,6 +191,26 @@ extension ShareDeliveries {
             }
         }
         return step
+    }
+
+    /// The most records of an answer that has one with so many deliveries, where there is a limit.
+    ///
+    /// The two tries before the last one come in parts, so that few good records stay with a bad
+    /// one. Single tries are slow: librdkafka waits at each idle broker before it asks here again.
+    /// The first retry is never split, since most failures pass by themselves.
+    private func partSizes(_ rules: ShareRules, _ now: ShareTime) -> [Int16: Int64] {
+        var sizes: [Int16: Int64] = [:]
+        for (triesLeft, least) in ShareRules.partSizesMin {
+            let deliveries = rules.deliveriesMax - triesLeft
+            guard deliveries >= 2 else { continue }
+            var due: Int64 = 0
+            for run in runs where run.deliveries == deliveries && Self.isDue(run, rules, now) {
+                due += run.count
+            }
+            // Parts grow with what waits, or they would be thousands after an outage.
+            if due > least { sizes[deliveries] = max(least, due / ShareRules.partDivisor) }
+        }
+        return sizes
     }
 
     /// The failures after which records get their last try one by one.

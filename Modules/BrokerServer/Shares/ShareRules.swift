@@ -28,6 +28,14 @@ struct ShareRules: Sendable {
     /// record, and one by one they could hold up the partition for hours.
     static let loneReleasedMax: Int64 = 500
 
+    /// Before their last try, records come in parts: those that are due, divided by this.
+    ///
+    /// A larger number saves more good records among many bad ones, but is slower after an outage.
+    static let partDivisor: Int64 = 32
+
+    /// So many records may always come together, by the tries that they have left.
+    static let partSizesMin: [(triesLeft: Int16, records: Int64)] = [(3, 64), (2, 8)]
+
     init(_ group: GroupSettings, topic: TopicConfigs? = nil) {
         lockMilliseconds = group.shareRecordLockDurationMs
         locksMax = Int64(group.sharePartitionMaxRecordLocks)

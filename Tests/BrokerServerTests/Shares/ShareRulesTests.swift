@@ -53,6 +53,19 @@ import Testing
             return step
         }
 
+        /// Works until nothing comes, and releases all of a fetch if a part of it fails.
+        mutating func work(fails: (ShareRun) -> Bool) throws -> (fetches: Int, accepted: Int64) {
+            var (fetches, accepted) = (0, Int64(0))
+            while !fetch(isExact: false).isEmpty {
+                fetches += 1
+                let held = deliveries.runs.filter { $0.lock != nil }
+                let verdict: ShareVerdict = held.contains(where: fails) ? .release : .accept
+                for run in held { try say(.init(run.first...run.last, verdict)) }
+                if verdict == .accept { accepted += held.offsetCount }
+            }
+            return (fetches, accepted)
+        }
+
         mutating func pass(_ milliseconds: Int64) {
             now = ShareTime(uptime: now.uptime + milliseconds, unix: now.unix + milliseconds)
             deliveries.apply(deliveries.expire(rules, now).changes)
@@ -177,6 +190,32 @@ import Testing
         }
         #expect(queue.fetch() == ["0-499x3"])
         #expect(queue.fetch() == ["500-500x3"])
+    }
+
+    @Test func `a bad record is found with few fetches, and takes no others along`() throws {
+        for (count, bad): (Int64, Int64) in [(500, 42), (500, 499), (2_000, 0), (2_000, 1_234)] {
+            var queue = Queue()
+            queue.log = [ShareBatch(first: 0, last: count - 1)]
+            let done = try queue.work { ($0.first...$0.last).contains(bad) }
+            #expect(done.accepted == count - 1 && done.fetches < 60)
+        }
+    }
+
+    @Test func `the first retry is not split, nor is a later one of few records`() throws {
+        var queue = Queue()
+        queue.rules.deliveriesMax = 3
+        #expect(try queue.work { $0.deliveries == 1 }.fetches == 2)
+        queue = Queue()
+        queue.deliveries.apply([ShareRun(first: 0, last: 7, deliveries: 3)])
+        #expect(queue.fetch() == ["0-7x4", "8-19x1"])
+    }
+
+    @Test func `after an outage, retries come in large parts`() throws {
+        var queue = Queue()
+        queue.log = [ShareBatch(first: 0, last: 19_999)]
+        queue.deliveries.apply([ShareRun(first: 0, last: 19_999, deliveries: 3)])
+        let done = try queue.work { _ in false }
+        #expect(done.accepted == 20_000 && done.fetches < 200)
     }
 
     @Test func `gaps and skipped batches are done at once`() {
