@@ -71,15 +71,11 @@ public enum KafkaListener {
             // this process's in the end. What is on its way is not limited.
             .childChannelOption(.tcpOption(.unsentBytesMax), value: 256 << 10)
             // NIO keeps as many receive buffers for each connection as it may read at a time. With
-            // one it keeps the first, which is small; larger ones live as long as their bytes.
+            // one it keeps the first, which `ReceiveBuffers` does not let grow large.
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(
                 .recvAllocator,
-                value: AdaptiveRecvByteBufferAllocator(
-                    minimum: 2 << 10,
-                    initial: 2 << 10,
-                    maximum: listener.readBytesMax
-                )
+                value: ReceiveBuffers(bytesMax: listener.readBytesMax)
             )
             // Writable says whether all answers are gone: `KafkaConnection` counts the others.
             .childChannelOption(
