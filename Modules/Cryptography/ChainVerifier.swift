@@ -9,7 +9,9 @@ public final class ChainVerifier: Sendable {
     /// What has come of a check.
     public enum Verdict: Equatable, Sendable {
         /// All is right; with the serial numbers of the authorities below the root.
-        case trusted(intermediates: [[UInt8]])
+        ///
+        /// `until` is the earliest end of an authority, the root included, in seconds since 1970.
+        case trusted(intermediates: [[UInt8]], until: Int)
         /// A key or a signature is weaker than RSA with 2048 bits.
         case weak
         /// An authority above the certificate is out of date.
@@ -73,7 +75,16 @@ public final class ChainVerifier: Sendable {
             let count = Int(ASN1_STRING_length(serial))
             return Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(serial), count: count))
         }
-        return .trusted(intermediates: serials)
+        let ends = (0..<OPENSSL_sk_num(chain)).dropFirst().map { place in
+            Self.end(of: OpaquePointer(OPENSSL_sk_value(chain, place)))
+        }
+        return .trusted(intermediates: serials, until: ends.min() ?? .max)
+    }
+
+    /// When a certificate ends, in seconds since 1970; 0 if that cannot be read.
+    private static func end(of certificate: OpaquePointer?) -> Int {
+        var parts = tm()
+        return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &parts) == 1 ? timegm(&parts) : 0
     }
 
     /// A new object for libcrypto, which the caller frees with `X509_free`.

@@ -8,20 +8,27 @@ import NIOSSL
 /// process at a chain that fails for its policies, which a stolen authority can sign.
 ///
 /// A client that goes on with an earlier session is not judged again. It need not be: another
-/// list comes with other contexts, which know no earlier sessions.
+/// list comes with other contexts, which know no earlier sessions. So does the end of an authority.
 ///
 /// - Thread: the connection's event loop.
 final class ChainCheck {
     private let verifier: ChainVerifier
     private let revoked: Set<String>
     private let isOfServer: Bool
+    private let trustedUntil: (Int) -> Void
     /// Why the chain was refused, if there is more to say than that it is not trusted.
     private(set) var objection: TLSHandshakeError?
 
-    init(_ verifier: ChainVerifier, revoked: Set<String>, isOfServer: Bool) {
+    init(
+        _ verifier: ChainVerifier,
+        revoked: Set<String>,
+        isOfServer: Bool,
+        trustedUntil: @escaping (Int) -> Void
+    ) {
         self.verifier = verifier
         self.revoked = revoked
         self.isOfServer = isOfServer
+        self.trustedUntil = trustedUntil
     }
 
     func judge(_ shown: [NIOSSLCertificate], _ result: EventLoopPromise<NIOSSLVerificationResult>) {
@@ -32,8 +39,9 @@ final class ChainCheck {
         }
         let others = shown.dropFirst().map(\.bytes).filter(CertificateScreen.passes)
         switch verifier.verify([own] + others, isServer: isOfServer) {
-        case .trusted(let serials):
+        case .trusted(let serials, let end):
             guard let listed = serials.map(SerialNumber.text).first(where: revoked.contains) else {
+                trustedUntil(end)
                 return result.succeed(.certificateVerified)
             }
             let detail = "the authority with the number \(listed), above \(subject)"

@@ -1,4 +1,5 @@
 import Cryptography
+import Glibc
 import NIOCore
 import NIOSSL
 import Synchronization
@@ -22,6 +23,8 @@ final class TLSMaterial: Sendable {
     /// Taken before the files are read, so that a change meanwhile is not missed.
     let fingerprint: FileFingerprint
     private let contexts = Mutex<[Purpose: NIOSSLContext]>([:])
+    /// The earliest end of an authority that has vouched for somebody since the contexts were new.
+    private let sessionsEnd = Atomic(Int.max)
 
     /// Reads the files of somebody with a certificate.
     init(_ files: TLSFiles) throws(TLSError) {
@@ -66,7 +69,11 @@ final class TLSMaterial: Sendable {
     }
 
     /// What the other side of a connection is held to.
-    var rules: TLSStreamHandler.Rules { .init(revoked: revoked, verifier: verifier) }
+    var rules: TLSStreamHandler.Rules {
+        .init(revoked: revoked, verifier: verifier) { [self] end in
+            _ = sessionsEnd.min(end, ordering: .sequentiallyConsistent)
+        }
+    }
 
     /// Whether the files held the same.
     func isSame(as other: TLSMaterial) -> Bool {
@@ -75,12 +82,20 @@ final class TLSMaterial: Sendable {
     }
 
     /// The context for a purpose; the first call makes it.
-    func context(for purpose: Purpose) throws(TLSError) -> NIOSSLContext {
+    ///
+    /// The library resumes a session without a look at its authorities. So after the end of one
+    /// all contexts are made anew, and clients have to show their certificates again.
+    /// - Parameter now: seconds since 1970.
+    func context(for purpose: Purpose, now: Int = time(nil)) throws(TLSError) -> NIOSSLContext {
         // The authorities of the system vouch for servers of the whole world, not for users.
         if case .server(let clients, _) = purpose, clients != .none, authorities == nil {
             throw .noAuthorities
         }
         return try contexts.withLock { (contexts) throws(TLSError) in
+            if now >= sessionsEnd.load(ordering: .sequentiallyConsistent) {
+                sessionsEnd.store(.max, ordering: .sequentiallyConsistent)
+                contexts = [:]
+            }
             if let context = contexts[purpose] { return context }
             do {
                 let context = try NIOSSLContext(configuration: configuration(for: purpose))

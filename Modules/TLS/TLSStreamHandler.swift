@@ -45,9 +45,13 @@ final class TLSStreamHandler: ChannelDuplexHandler {
         var revoked: Set<String> = []
         /// Who checks their chain; nil for the library.
         var verifier: ChainVerifier?
+        /// Is told when the first authority of an accepted chain ends, in seconds since 1970.
+        var trustedUntil: (Int) -> Void = { _ in }
 
         fileprivate func check(ofServer: Bool) -> ChainCheck? {
-            verifier.map { ChainCheck($0, revoked: revoked, isOfServer: ofServer) }
+            verifier.map {
+                ChainCheck($0, revoked: revoked, isOfServer: ofServer, trustedUntil: trustedUntil)
+            }
         }
     }
 

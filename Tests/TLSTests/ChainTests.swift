@@ -158,6 +158,35 @@ import Testing
         #expect(try limit("short", uri: "martlet://broker/1") == nil)
     }
 
+    @Test(arguments: [(5, 10), (10, 5)])
+    func `sessions are forgotten when an authority of a client ends`(root: Int, between: Int) throws
+    {
+        try make("ca", 1, by: nil, "-days \(root)")
+        try make("server", 2, by: "ca")
+        try make("between", 3, by: "ca", "-days \(between)")
+        try make("alice", 4, by: "between")
+        let alice = try folder.identity("alice")
+        let end = try #require(alice.limitingAuthority).notAfter
+        let material = try TLSMaterial(folder.files("server"))
+        let purpose = TLSMaterial.Purpose.server(.required, .tls12)
+        let first = try material.context(for: purpose)
+        let loop = EmbeddedEventLoop()
+        let client = try Side(on: loop) {
+            try alice.addClient(to: $0, host: nil, checksHost: false)
+        }
+        let server = try Side(on: loop) {
+            try TLSStreamHandler.addServer(first, material.rules, nil, to: $0)
+        }
+        try finishHandshake(client, server, on: loop)
+        #expect(server.recorder.established != nil)
+        // Only the context that has made a session can resume it.
+        let later = try [end - 1, end, end + 1].map { try material.context(for: purpose, now: $0) }
+        #expect(later[0] === first)
+        #expect(later[1] !== first)
+        #expect(later[2] === later[1])
+        loop.advanceTime(by: .minutes(1))
+    }
+
     @Test func `daemons and tools see the end of an authority two levels up`() throws {
         try make("ca", 1, by: nil, "-days 40")
         try make("upper", 2, by: "ca", "-days 5")
