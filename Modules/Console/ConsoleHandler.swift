@@ -132,7 +132,10 @@ final class ConsoleHandler: ChannelInboundHandler {
     ) {
         guard !isClosing, context.channel.isActive else { return }
         let bytes = response.body.readableBytes + Self.headBytes
-        guard connections.holdUnsent(bytes, limit: limits.unsentBytesMax) else {
+        // Downloads that one visitor does not read must not take the page from all others.
+        let isShort = unsentCount == 0 && bytes <= limits.shortAnswerBytesMax
+        let reserve = isShort ? limits.connectionsMax * limits.shortAnswerBytesMax : 0
+        guard connections.holdUnsent(bytes, limit: limits.unsentBytesMax + reserve) else {
             let text = "too many answers wait for their readers\n"
             return refuse(context, ConsoleResponse(status: 503, text: text))
         }

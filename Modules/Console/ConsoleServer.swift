@@ -21,6 +21,8 @@ public final class ConsoleServer: Sendable {
         public var routedBodyBytesMax = 256 * 1024
         /// The bytes of all answers of the routes that wait for their readers.
         public var unsentBytesMax = 48 << 20
+        /// Beyond that, each connection has room for one answer of up to so many bytes.
+        public var shortAnswerBytesMax = 256 << 10
         /// The largest sum of header names and values, in bytes.
         public var headerBytesMax = 16 * 1024
         /// The lines of a request with its body, or of all requests that come together.

@@ -131,6 +131,15 @@ private final class Client {
         }
     }
 
+    @Test func `short answers are sent when no room is left for long ones`() async throws {
+        var limits = ConsoleServer.Limits()
+        limits.unsentBytesMax = 0
+        try await serve(limits, routes: Echo()) { port in
+            #expect(ask(port, get("/large")).prefix(13) == "HTTP/1.1 503 ")
+            #expect(ask(port, get("/small")).hasSuffix("/small 0;"))
+        }
+    }
+
     @Test func `metrics are Prometheus text`() async throws {
         metrics.counter(.walFrames).add(3)
         try await serve { port in
