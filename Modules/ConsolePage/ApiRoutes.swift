@@ -158,7 +158,9 @@ extension PageRoutes {
         _ body: (ClusterClient) async throws -> ConsoleResponse
     ) async throws -> ConsoleResponse {
         try await asVisitor(request) { link in
-            try await readers.take { try await body(link.client) }
+            try await readers.take(for: sessions.holder(of: request)) {
+                try await body(link.client)
+            }
         }
     }
 }

@@ -28,7 +28,7 @@ struct LoginAttempts {
     }
 
     /// One machine can have all IPv6 addresses of a /64.
-    private static func key(_ address: IPAddressBits) -> IPAddressBits {
+    static func key(_ address: IPAddressBits) -> IPAddressBits {
         address.isIPv4 ? address : IPAddressBits(high: address.high, low: 0)
     }
 }

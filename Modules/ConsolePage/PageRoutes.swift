@@ -10,8 +10,6 @@ import Synchronization
 /// Nothing runs, and nothing is connected, until somebody asks.
 /// - Thread: any.
 public final class PageRoutes: ConsoleRoutes {
-    /// The most requests that are worked on; further ones are refused.
-    static let requestsMax = 16
     /// Scripts, styles and pictures come from the broker only, and no text ever becomes HTML.
     static let policy = """
         default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -26,7 +24,7 @@ public final class PageRoutes: ConsoleRoutes {
     /// Reading records takes the most memory.
     let readers = Turns(count: 2)
     private let thread = PageThread()
-    private let requestCount = Mutex(0)
+    private let places = Mutex(RequestPlaces())
 
     /// Describes the page.
     public init(_ options: PageOptions) {
@@ -42,27 +40,21 @@ public final class PageRoutes: ConsoleRoutes {
                 return done(Self.protected(file))
             }
             let route = try ApiRoute.find(request)
-            try admit()
+            let holder = sessions.holder(of: request)
+            guard places.withLock({ $0.take(for: holder) }) else {
+                throw PageFailure(503, "the console is busy: ask again")
+            }
             Task(executorPreference: thread) { [self] in
                 let response: ConsoleResponse
                 do { response = try await route.answer(self, request) } catch {
                     response = PageFailure(error).response
                 }
-                requestCount.withLock { $0 -= 1 }
+                places.withLock { $0.release(of: holder) }
                 done(Self.protected(response))
             }
         } catch {
             done(Self.protected(error.response))
         }
-    }
-
-    private func admit() throws(PageFailure) {
-        let isAdmitted = requestCount.withLock { count in
-            guard count < Self.requestsMax else { return false }
-            count += 1
-            return true
-        }
-        guard isAdmitted else { throw PageFailure(503, "the console is busy: ask again") }
     }
 
     private static func protected(_ response: ConsoleResponse) -> ConsoleResponse {

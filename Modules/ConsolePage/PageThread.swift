@@ -15,16 +15,24 @@ final class PageThread: TaskExecutor {
 
 /// Lets a few tasks do something at the same time; the others wait in their order.
 ///
-/// The caller limits how many tasks there are.
+/// A turn that ends goes to another visitor, if one waits. The caller limits the number of tasks.
 final class Turns: Sendable {
-    private let state: Mutex<(free: Int, waiting: [CheckedContinuation<Void, Never>])>
+    private typealias Waiter = (
+        holder: RequestPlaces.Holder, turn: CheckedContinuation<Void, Never>
+    )
+
+    private let state: Mutex<(free: Int, waiting: [Waiter])>
 
     init(count: Int) { state = Mutex((count, [])) }
 
-    func take<Value>(_ body: () async throws -> Value) async rethrows -> Value {
+    var waitingCount: Int { state.withLock { $0.waiting.count } }
+
+    func take<Value>(for holder: RequestPlaces.Holder, _ body: () async throws -> Value)
+        async rethrows -> Value
+    {
         await withCheckedContinuation { continuation in
             state.withLock { state in
-                guard state.free > 0 else { return state.waiting.append(continuation) }
+                guard state.free > 0 else { return state.waiting.append((holder, continuation)) }
                 state.free -= 1
                 continuation.resume()
             }
@@ -34,7 +42,8 @@ final class Turns: Sendable {
                 if state.waiting.isEmpty {
                     state.free += 1
                 } else {
-                    state.waiting.removeFirst().resume()
+                    let next = state.waiting.firstIndex { $0.holder != holder } ?? 0
+                    state.waiting.remove(at: next).turn.resume()
                 }
             }
         }

@@ -4,6 +4,7 @@ import KafkaClient
 import Model
 import NIOCore
 import Security
+import Synchronization
 
 /// The connections of one user to the cluster.
 struct ClusterLink: Sendable {
@@ -54,6 +55,8 @@ actor Sessions {
     private let options: PageOptions
     /// By the digests of their tokens, so that the time of a search tells nothing of a token.
     private var sessions: [[UInt8]: Session] = [:]
+    /// The users of the sessions that began with a password, for callers that cannot wait.
+    private let users = Mutex<[[UInt8]: String]>([:])
     private var attempts = LoginAttempts()
     private var isSweeping = false
 
@@ -77,6 +80,14 @@ actor Sessions {
             }
             return listener
         }
+    }
+
+    /// For whom a request counts; this grants no right.
+    nonisolated func holder(of request: PageRequest) -> RequestPlaces.Holder {
+        if let key = request.token.map(Self.key), let user = users.withLock({ $0[key] }) {
+            return .user(user)
+        }
+        return .address(LoginAttempts.key(request.address))
     }
 
     /// Who shows a token; where nobody logs in, all visitors are one.
@@ -188,11 +199,15 @@ actor Sessions {
         let token = Self.makeToken()
         let visitor = Visitor(key: Self.key(token), login: login)
         add(Session(visitor: visitor, stored: stored, link: link))
+        users.withLock { $0[visitor.key] = visitor.principal?.name }
         return token
     }
 
     /// Ends a session.
-    func end(_ visitor: Visitor) { close(sessions.removeValue(forKey: visitor.key)?.link) }
+    func end(_ visitor: Visitor) {
+        users.withLock { $0[visitor.key] = nil }
+        close(sessions.removeValue(forKey: visitor.key)?.link)
+    }
 
     // MARK: Limits
 

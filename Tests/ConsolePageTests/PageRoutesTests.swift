@@ -3,6 +3,7 @@ import KafkaClient
 import Model
 import NIOCore
 import Security
+import Synchronization
 import Testing
 
 @testable import ConsolePage
@@ -167,6 +168,54 @@ import Testing
             _ = await begin(letters.joined())
         }
         for token in tokens { _ = try await sessions.visitor(token) }
+    }
+
+    @Test func `a user with many sessions and slow requests keeps nobody else out`() async throws {
+        let (stream, opener) = AsyncStream<Void>.makeStream()
+        let gate = Task { for await _ in stream {} }
+        defer { opener.finish() }
+        var options = options
+        options.listener?.mechanisms = [.plain]
+        options.credentials = { user in
+            if user == "eve" { await gate.value }
+            return []
+        }
+        let routes = PageRoutes(options)
+        func logIn(_ user: String) async -> [String: String] {
+            let login = ClientLogin.password(user: user, password: "", mechanism: .plain)
+            let token = await routes.sessions.begin(login, link: nil)
+            return ["host": "localhost", "authorization": "Bearer \(token)"]
+        }
+        let path = "/api/v1/session"
+        let peer = try SocketAddress(ipAddress: "127.0.0.1", port: 50_000)
+        for _ in 0..<RequestPlaces.openCount {
+            let headers = await logIn("eve")
+            let request = ConsoleRequest(method: "GET", target: path, headers: headers, peer: peer)
+            routes.answer(request) { _ in }
+        }
+        let (eve, bob) = (await logIn("eve"), await logIn("bob"))
+        #expect(try await ask("/api/v1/topics", eve, at: routes).status == 503)
+        #expect(try await ask(path, at: routes).status == 200)
+        for _ in 0..<RequestPlaces.countMax {
+            #expect(try await ask(path, bob, at: routes).status == 200)
+        }
+    }
+
+    @Test func `a turn to read goes to another visitor first`() async {
+        let turns = Turns(count: 1)
+        let order = Mutex<[String]>([])
+        await withTaskGroup(of: Void.self) { group in
+            await turns.take(for: .user("eve")) {
+                for (before, user) in ["eve", "eve", "bob"].enumerated() {
+                    group.addTask { @Sendable in
+                        await turns.take(for: .user(user)) { order.withLock { $0.append(user) } }
+                    }
+                    while turns.waitingCount == before { await Task.yield() }
+                }
+            }
+        }
+        let served = order.withLock { $0 }
+        #expect(served == ["bob", "eve", "eve"])
     }
 
     @Test func `nothing is left of a visitor who has gone`() async throws {
