@@ -45,6 +45,8 @@ import Testing
         ("topic describe orders p", "prices"),
         // Bash takes an address apart.
         ("topic describe --bootstrap h : 1 ", "remote"),
+        ("group reset a :: b --to earliest or", "orders"),
+        ("group reset a :: or", ""),
         ("topic create ", ""),
         ("consume --exit ", "orders prices"),
         ("consume orders ", ""),

@@ -235,6 +235,20 @@ import Testing
         }
     }
 
+    @Test func `bash does not repeat what stands before a colon`() throws {
+        let script = """
+            martlet() { echo a:b=c; }
+            . systemd/completion/martlet
+            COMP_LINE="martlet group describe $1"
+            COMP_POINT=${#COMP_LINE}
+            _martlet martlet "${1##*[:=]}"
+            printf %s "${COMPREPLY[0]}"
+            """
+        for (typed, rest) in [("a", "a:b=c"), ("a:", "b=c"), ("a:b", "b=c"), ("a:b=", "c")] {
+            #expect(try run(["bash", "-c", script, "bash", typed]).output == rest)
+        }
+    }
+
     @Test func `the tasks of a normal day name verbs that there are`() throws {
         let page = try #require(try pages()["martlet-tasks.7"]).replacing("\\-", with: "-")
         let tasks = page.matches(of: /\nmartlet  martlet ([a-z]+)(?: ([a-z-]+))?/)

@@ -24,12 +24,12 @@ struct Completion {
         all.filter { $0.hasPrefix(current) && $0 != "" }
     }
 
-    /// Puts addresses together again, which bash takes apart at colons.
+    /// Puts names and addresses together again, which bash takes apart at colons.
     private static func joined(_ words: [String]) -> [String] {
         var joined: [String] = []
         var isOpen = false
         for word in words {
-            let isMark = word == ":" || word == "="
+            let isMark = !word.isEmpty && word.allSatisfy { $0 == ":" || $0 == "=" }
             if isMark || isOpen, let last = joined.popLast() {
                 joined.append(last + word)
             } else {

@@ -5,7 +5,8 @@ function __martlet_complete
     set -l current (commandline -ct)
     set -l found (martlet complete $words[2..-1] "$current" 2>/dev/null)
     if set -q found[1]
-        printf '%s\n' $found
+        # Fish does not escape a tilde at the start: "~root" would become a folder's name.
+        string match --invert -- '~*' $found
     else
         # Where martlet knows nothing, files are a fair guess.
         __fish_complete_path "$current"
