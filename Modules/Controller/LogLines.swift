@@ -79,12 +79,13 @@ enum LogLines {
         of partition: String,
         _ logger: Logger
     ) {
+        let argument = partition.hasPrefix("-") ? "-- \(partition)" : partition
         logger.error(
             """
             Broker \(replica.node.broker) does not run its replica of \(partition) (Raft group \
             \(replica.group)), which was started before: its data directory has lost it, or \
             controllers with older data have stopped it (then restart the broker). If the \
-            partition has no leader, martlet topic recover \(partition) goes on from the best \
+            partition has no leader, martlet topic recover \(argument) goes on from the best \
             copy; if none is left, --empty lets it begin again without records
             """,
             metadata: group(replica.group)

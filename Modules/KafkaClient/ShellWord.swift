@@ -2,7 +2,18 @@
 public enum ShellWord {
     /// A name as the last argument of a command, where it cannot pass for an option.
     public static func last(_ name: String) -> String {
-        (name.utf8.first == UInt8(ascii: "-") ? "-- " : "") + of(name)
+        (looksLikeOption(name) ? "-- " : "") + of(name)
+    }
+
+    /// A topic or `topic/n`, and options: these come first if the name could pass for one.
+    public static func topic(_ name: String, with options: String = "") -> String {
+        let words = looksLikeOption(name) ? [options, "--", place(name)] : [place(name), options]
+        return words.filter { !$0.isEmpty }.joined(separator: " ")
+    }
+
+    /// The option `--partition` with `topic/n` as its value.
+    public static func partitionOption(_ name: String) -> String {
+        "--partition" + (looksLikeOption(name) ? "=" : " ") + place(name)
     }
 
     /// A word of which a shell makes this very text, and that cannot steer a terminal.
@@ -20,6 +31,14 @@ public enum ShellWord {
             return (byte < 16 ? #"\x0"# : #"\x"#) + String(byte, radix: 16)
         }
         return "$'" + bytes.joined() + "'"
+    }
+
+    private static func looksLikeOption(_ name: String) -> Bool {
+        name.utf8.first == UInt8(ascii: "-")
+    }
+
+    private static func place(_ name: String) -> String {
+        name.unicodeScalars.allSatisfy { isPlain($0) || $0 == "/" } ? name : of(name)
     }
 
     private static func isPlain(_ scalar: Unicode.Scalar) -> Bool {

@@ -279,10 +279,10 @@ enum LogLines {
         if entry.mayBeWhole {
             lost = "there is no other copy, but it may be whole: readers wait. Look at the disk"
         } else if entry.nextOffset > entry.baseOffset, replica.stateMachine.holdsClientRecords {
-            lost += """
-                . To delete it and all before it: martlet topic trim \(identity.topicName) \
-                --partition \(identity.partition) --before \(entry.nextOffset)
-                """
+            let topic = "\(identity.topicName)"
+            let options = "--partition \(identity.partition) --before \(entry.nextOffset)"
+            lost += ". To delete it and all before it: martlet topic trim "
+            lost += topic.hasPrefix("-") ? "\(options) -- \(topic)" : "\(topic) \(options)"
         } else if replica.stateMachine.keepsRecords, !replica.stateMachine.holdsClientRecords {
             lost = """
                 there is no other copy: the coordinator goes on, but may have forgotten this \

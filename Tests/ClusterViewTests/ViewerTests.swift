@@ -347,9 +347,9 @@ import Testing
         var report = ClusterReport(
             of: ClusterDescription(controllerID: 1, brokers: [], topics: topics)
         )
-        report.deadLetterTopics = ["jobs": "dead", "mail": "there", "deleted": "dead"]
+        report.deadLetterTopics = ["jobs": "-dead", "mail": "there", "deleted": "dead"]
         let findings = Finding.all(report)
-        #expect(findings.dropFirst().map(\.advice) == ["martlet topic create dead"])
+        #expect(findings.dropFirst().map(\.advice) == ["martlet topic create -- -dead"])
         #expect(findings[0].advice.contains("recover-controllers"))
     }
 

@@ -45,7 +45,7 @@ extension ClusterClient {
         }
         return counts.filter { $0.value > 0 }.sorted { $0.key < $1.key }.map { topic, count in
             "not copied: \(Words.count(count, "waiting message")) of '\(topic)' "
-                + "(see martlet delayed list \(topic))"
+                + "(see martlet delayed list \(ShellWord.topic(topic)))"
         }
     }
 

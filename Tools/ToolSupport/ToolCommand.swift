@@ -136,7 +136,7 @@ extension KafkaClientError {
             "Look at `martlet cluster status`, and at the brokers' journal: journalctl -u brokerd"
         case .unknownTopic: "`martlet topic list` shows what there is."
         case .unknownPartition(let topic, _):
-            "`martlet topic describe \(topic)` shows what there is."
+            "`martlet topic describe \(ShellWord.topic(topic))` shows what there is."
         case .encryption:
             "`tls` of a context in ~/.config/martlet/client.yaml says how: man martlet"
         case .login:

@@ -15,7 +15,8 @@ extension ClusterClient {
             guard let target = parts.lazy.compactMap(\.deadLetterTopic).first else { return nil }
             let count = parts.reduce(0) { $0 + $1.count }
             return "\(Words.count(count, "dead letter")) \(count == 1 ? "waits" : "wait") in "
-                + "'\(topic)' for a topic that does not exist: martlet topic create \(target)"
+                + "'\(topic)' for a topic that does not exist: martlet topic create "
+                + ShellWord.topic(target)
         }
     }
 }

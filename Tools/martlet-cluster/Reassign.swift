@@ -228,7 +228,7 @@ struct Reassign: ToolCommand {
             advice: """
                 Start the brokers with its copies: \(Words.list(holding)). If most are lost for \
                 ever: \(move.brokers == nil ? "" : "--cancel, then ")\
-                martlet topic recover \(name.topic)/\(name.partition)
+                martlet topic recover \(ShellWord.topic("\(name.topic)/\(name.partition)"))
                 """
         )
     }

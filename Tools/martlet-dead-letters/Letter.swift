@@ -160,7 +160,8 @@ struct LetterTopic {
             throw ToolFailure(
                 .refused,
                 "'\(name)' has no dead letter \(place)",
-                advice: "`martlet dead-letters list \(name) --all` shows which ones it has"
+                advice: "`martlet dead-letters list \(ShellWord.topic(name, with: "--all"))` "
+                    + "shows which ones it has"
             )
         }
         return found

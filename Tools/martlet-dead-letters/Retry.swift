@@ -84,7 +84,8 @@ struct Retry: ToolCommand {
                 "\(Words.count(sender.refusedCount, "dead letter")) could not be sent back",
                 advice: """
                     Create the topic if it is gone, raise its max.message.bytes, or choose another \
-                    with --to. Then name each: martlet dead-letters retry \(topic) LETTER
+                    with --to. Then name each: martlet dead-letters retry \
+                    \(ShellWord.topic(topic)) LETTER
                     """
             )
         }

@@ -66,7 +66,8 @@ struct Cancel: ToolCommand {
             throw ToolFailure(
                 .refused,
                 "\(Words.count(unread, "message")) could not be read, and may have this key",
-                advice: "Try again, or cancel by id: martlet delayed list \(topic.topic)"
+                advice: "Try again, or cancel by id: martlet delayed list "
+                    + ShellWord.topic(topic.topic)
             )
         }
         guard count >= Set(ids).count else {
@@ -134,7 +135,8 @@ struct HalfOptions: ParsableArguments {
             throw ToolFailure(
                 .refused,
                 "no half message '\(name)' waits in \(topic.topic)",
-                advice: "It may be decided already: martlet delayed list \(topic.topic)"
+                advice: "It may be decided already: martlet delayed list "
+                    + ShellWord.topic(topic.topic)
             )
         }
     }

@@ -283,8 +283,8 @@ struct MirroredTopics {
             Terminal.say(
                 """
                 martlet mirror: warning: '\(topic)' has \(name)=\(value) here, but not there, so \
-                the copy may lose records. To take it back: martlet topic alter \(topic) --reset \
-                \(name)
+                the copy may lose records. To take it back: martlet topic alter \
+                \(ShellWord.topic(topic, with: "--reset \(name)"))
                 """
             )
         }

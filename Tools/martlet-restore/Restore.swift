@@ -160,8 +160,8 @@ struct Restore: ToolCommand {
             .refused,
             "topic '\(topic.name)' exists already",
             advice: """
-                Delete it first (martlet topic delete \(topic.name)), restore --as NAME, or name \
-                only the other topics.
+                Delete it first (martlet topic delete \(ShellWord.topic(topic.name))), \
+                restore --as NAME, or name only the other topics.
                 """
         )
     }

@@ -116,7 +116,7 @@ final class TopicRestore: Sendable {
                 """
                 martlet restore: '\(name)' has retention.bytes=-1: this user may not read whether \
                 a limit of the cluster would delete keys. If none does, take that back: \
-                martlet topic alter \(name) --reset retention.bytes
+                martlet topic alter \(ShellWord.topic(name, with: "--reset retention.bytes"))
                 """
             )
         }
@@ -124,7 +124,8 @@ final class TopicRestore: Sendable {
             """
             martlet restore: warning: '\(name)' is without its retention.bytes, which could delete \
             keys before their old values are compacted away. Set it again when the topic is \
-            smaller: martlet topic alter \(name) --config retention.bytes=\(limit)
+            smaller: martlet topic alter \
+            \(ShellWord.topic(name, with: "--config retention.bytes=\(limit)"))
             """
         )
     }

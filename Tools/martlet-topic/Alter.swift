@@ -54,7 +54,7 @@ func warnOfDeadLetterTopic(_ config: [TopicSetting], _ client: ClusterClient) as
     Terminal.say(
         """
         martlet topic: warning: the dead letter topic '\(target)' does not exist, and messages \
-        that are given up will wait for it: martlet topic create \(target)
+        that are given up will wait for it: martlet topic create \(ShellWord.topic(target))
         """
     )
 }

@@ -160,7 +160,8 @@ struct Recover: ToolCommand {
             """
             martlet topic: warning: a transaction is open in \(partition) from offset \(stable) \
             on. If its end is lost, committed readers wait, and its producer's next transaction \
-            decides it. Look before producers go on: martlet txn describe --partition \(place)
+            decides it. Look before producers go on: martlet txn describe \
+            \(ShellWord.partitionOption(place))
             """
         )
     }

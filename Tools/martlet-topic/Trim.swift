@@ -163,7 +163,8 @@ struct Trim: ToolCommand {
                 "topic '\(name)' is compacted: it keeps the latest record of every key",
                 advice: """
                     A record without a value deletes a key. To let old records go as well: \
-                    martlet topic alter \(name) --config cleanup.policy=compact,delete
+                    martlet topic alter \
+                    \(ShellWord.topic(name, with: "--config cleanup.policy=compact,delete"))
                     """
             )
         default: error

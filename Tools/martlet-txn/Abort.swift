@@ -87,8 +87,8 @@ struct Abort: ToolCommand {
             throw ToolFailure(
                 .refused,
                 "\(wanted.count) transactions are open in \(place)",
-                advice: "Name one with --start-offset; `martlet txn describe --partition \(place)` "
-                    + "shows them."
+                advice: "Name one with --start-offset; `martlet txn describe "
+                    + "\(ShellWord.partitionOption(place))` shows them."
             )
         }
         if let owner = transaction.owner {

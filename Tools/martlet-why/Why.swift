@@ -82,11 +82,13 @@ struct Why: ToolCommand {
                 of: .hangingTransaction(topic: topic, number: number)
             )
         else { return false }
+        // A value that begins with a dash would pass for an option.
+        let option = topic.hasPrefix("-") ? "--partition=" : "--partition "
         print(
             """
             a transaction holds up readers, \(JournalClock.full(entry.time))
               \(printable(entry.line))
-              do: martlet txn describe --partition \(topic)/\(number)
+              do: martlet txn describe \(option)\(topic)/\(number)
 
             """
         )

@@ -101,7 +101,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             let count = parts.reduce(0) { $0 + $1.count }
             let what = "\(Words.count(count, "dead letter")) \(count == 1 ? "waits" : "wait")"
             let key = TopicConfig.martletDeadLetterTopic.name
-            let alter = "martlet topic alter \(topic) --config \(key)=NAME"
+            let alter =
+                "martlet topic alter " + ShellWord.topic(topic, with: "--config \(key)=NAME")
             guard let target = parts[0].deadLetterTopic else {
                 return Finding(
                     what: "\(what) in \(topic), which has no dead letter topic.",
@@ -110,7 +111,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             }
             return Finding(
                 what: "\(what) in \(topic): its dead letter topic \(target) does not exist.",
-                advice: "martlet topic create \(target); or name another one: \(alter)"
+                advice: "martlet topic create \(ShellWord.topic(target)); "
+                    + "or name another one: \(alter)"
             )
         }
     }
@@ -125,7 +127,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                 Finding(
                     what: "The dead letter topic of \(topic), \(target), does not exist: "
                         + "messages that are given up will wait for it.",
-                    advice: "martlet topic create \(target)"
+                    advice: "martlet topic create \(ShellWord.topic(target))"
                 )
             }
     }
@@ -140,7 +142,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                 what: "Readers of committed records of \(place) wait at offset \(found.offset): "
                     + "nobody ends the transaction of producer \(found.producerID)\(name).",
                 advice: "Bring back brokers that are away. If it stays: "
-                    + "martlet txn abort --partition \(place) --start-offset \(found.offset)",
+                    + "martlet txn abort \(ShellWord.partitionOption(place)) "
+                    + "--start-offset \(found.offset)",
                 problem: .hangingTransaction(
                     topic: found.partition.topic,
                     number: found.partition.partition
@@ -233,7 +236,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             return Finding(
                 what: "No leader, neither read nor written: \(shortage.name).",
                 advice: "\(back)If most copies are lost for ever: "
-                    + "martlet topic recover \(shortage.topic); if all are, add --empty",
+                    + "martlet topic recover \(ShellWord.topic(shortage.topic)); "
+                    + "if all are, add --empty",
                 problem: .noLeader(topic: shortage.topic, number: shortage.partitions[0])
             )
         }
@@ -362,7 +366,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                         copies of a partition get their votes together, and do not count until \
                         then. Bring back broker \(Words.list(awaited)), with an empty disk if its \
                         own is lost; or name brokers that run: martlet cluster reassign \
-                        \(shortage.topic) --to BROKERS
+                        \(ShellWord.topic(shortage.topic, with: "--to BROKERS"))
                         """
                 )
             }
@@ -387,7 +391,9 @@ public struct Finding: Encodable, Equatable, Sendable {
             let risk =
                 copies == 1
                 ? "its records are lost with one disk" : "it stops while one broker is away"
-            let reassign = "martlet cluster reassign \(topic.name) --to \(Words.list(brokers))"
+            let reassign =
+                "martlet cluster reassign "
+                + ShellWord.topic(topic.name, with: "--to \(Words.list(brokers))")
             let wait = """
                 Wait: it gets more by itself, and martlet cluster status shows the moves. If none \
                 begin, look for brokers that are away, leaving or at partitions_per_broker_max.
@@ -411,7 +417,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                 """,
             advice: """
                 See to the copies that are away or behind, or ask for fewer: martlet topic alter \
-                \(topic.name) --config \(minInsyncReplicas)=NUMBER
+                \(ShellWord.topic(topic.name, with: "--config \(minInsyncReplicas)=NUMBER"))
                 """
         )
     }
@@ -423,7 +429,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             let copies = topic.partitions.map(\.replicas.count).min() ?? 1
             return Finding(
                 what: "Topic \(topic.name) is not writable \(remark).",
-                advice: "martlet topic alter \(topic.name) --config \(minInsyncReplicas)=\(copies)"
+                advice: "martlet topic alter "
+                    + ShellWord.topic(topic.name, with: "--config \(minInsyncReplicas)=\(copies)")
             )
         }
     }
