@@ -58,7 +58,7 @@ final class TopicRestore: Sendable {
         if losesKeys { lifted.removeAll { $0.name == Self.noSizeLimit.name } }
         let forGood: [Setting] = losesKeys ? [Self.noSizeLimit] : []
         let late = try await create(replicationFactor, lifted + forGood)
-        if losesKeys { warn(ofLifted: settings[Self.noSizeLimit.name]) }
+        if losesKeys { warnOfLiftedLimit(settings) }
         if (try? await client.configs(ofTopic: name)) == nil {
             Terminal.say(
                 "martlet restore: warning: records of '\(name)' may not keep their times, or be "
@@ -108,9 +108,9 @@ final class TopicRestore: Sendable {
         return false
     }
 
-    /// Says how the topic gets its limit back; nil stands for a hidden one of the cluster.
-    private func warn(ofLifted limit: String?) {
-        guard let limit else {
+    /// Says how the topic gets its limit back; `settings` lack what is hidden from the user.
+    private func warnOfLiftedLimit(_ settings: [String: String]) {
+        guard let limit = settings[Self.noSizeLimit.name] else {
             state.withLock { $0.isWhole = false }
             return Terminal.say(
                 """
@@ -120,12 +120,22 @@ final class TopicRestore: Sendable {
                 """
             )
         }
+        let arguments = ShellWord.topic(name, with: "--config retention.bytes=\(limit)")
+        guard settings["cleanup.policy"] != nil else {
+            state.withLock { $0.isWhole = false }
+            return Terminal.say(
+                """
+                martlet restore: '\(name)' is without its retention.bytes: this user may not read \
+                whether the cluster compacts it. If not, set it again: \
+                martlet topic alter \(arguments)
+                """
+            )
+        }
         Terminal.say(
             """
             martlet restore: warning: '\(name)' is without its retention.bytes, which could delete \
             keys before their old values are compacted away. Set it again when the topic is \
-            smaller: martlet topic alter \
-            \(ShellWord.topic(name, with: "--config retention.bytes=\(limit)"))
+            smaller: martlet topic alter \(arguments)
             """
         )
     }

@@ -33,7 +33,9 @@ extension ClusterTests {
                         input: "k=x\n"
                     )
                 }
-                try await cluster.succeed("backup", "table events --to files")
+                try await cluster.succeed("topic", "create small --config retention.bytes=10")
+                try await cluster.succeed("produce", "small", input: "x\n")
+                try await cluster.succeed("backup", "table events small --to files")
                 try await eventually("the cluster takes rules") {
                     let rule = "ANONYMOUS --operation all --on '*' cluster"
                     return try await cluster.attempt("acl", "allow \(rule)").isSuccess
@@ -48,6 +50,9 @@ extension ClusterTests {
 
                 try await cluster.succeed("restore", "files events --as log")
                 try await cluster.succeed("restore", "files table --as all --no-retention")
+                let plain = try await cluster.attempt("restore", "files small --as plain")
+                #expect(plain.exit == .status(1), "\(plain.report)")
+                #expect(plain.errors.contains("plain --config retention.bytes=10"))
                 let copy = try await cluster.attempt("restore", "files table --as copy")
                 #expect(copy.exit == .status(1), "\(copy.report)")
                 try #require(copy.errors.contains("copy --reset retention.bytes"), "\(copy.report)")
