@@ -7,9 +7,14 @@ import Synchronization
 /// whoever shares the loop would hear nothing for a second: Raft, above all, whose elections begin
 /// then. Who has sent nothing yet waits for nothing here, and so keeps nobody up. The addresses
 /// that clients call from take turns: one with thousands of connections keeps up only itself.
+/// Very many short records cost as much as a handshake, and can be made to wait here, too.
 ///
 /// - Thread: the event loop.
 public final class TLSHandshakeQueue {
+    /// An address is crowded while more of its connections wait.
+    static let crowdCount = 64
+
+    let recordsMax: Int?
     private let eventLoop: any EventLoop
     private let catchUpMax: TimeAmount
     private let now: () -> NIODeadline
@@ -25,14 +30,18 @@ public final class TLSHandshakeQueue {
     /// - Parameters:
     ///   - catchUpMax: for how long handshakes may go on in a row after the loop was busy for as
     ///     long. With zero one goes on in each turn of the loop, however long its turns are.
+    ///   - recordsMax: a read with more TLS records waits for a turn, also after the handshake;
+    ///     nil for no limit.
     ///   - now: the time, by which the cost of a handshake is measured.
     public init(
         eventLoop: any EventLoop,
         catchUpMax: TimeAmount = .zero,
+        recordsMax: Int? = nil,
         now: @escaping () -> NIODeadline = { NIODeadline.now() }
     ) {
         self.eventLoop = eventLoop
         self.catchUpMax = catchUpMax
+        self.recordsMax = recordsMax
         self.now = now
     }
 
@@ -50,6 +59,9 @@ public final class TLSHandshakeQueue {
         }
         work(for: connection)
     }
+
+    /// Whether many connections of an address wait; closed ones count until their turn.
+    func isCrowded(_ address: String) -> Bool { waiting[address]?.count ?? 0 > Self.crowdCount }
 
     private func work(for connection: TLSTurnHandler) {
         let start = now()
@@ -122,80 +134,5 @@ public final class TLSHandshakeQueues: Sendable {
             queues[key] = queue
             return queue
         }.value
-    }
-}
-
-/// Holds back what a client sends for its handshake until it is its turn.
-final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
-    typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
-
-    private let queue: TLSHandshakeQueue
-    private var context: ChannelHandlerContext?
-    private var held: [NIOAny] = []
-    private var isWaiting = false
-    private var wantsRead = false
-    /// The handshake is done: this handler has nothing more to do.
-    var isOver = false
-
-    init(_ queue: TLSHandshakeQueue) { self.queue = queue }
-
-    var isOpen: Bool { context != nil }
-
-    /// From where the client calls, without its port.
-    var address: String { context?.channel.remoteAddress?.ipAddress ?? "" }
-
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
-
-    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
-
-    func channelInactive(context: ChannelHandlerContext) {
-        self.context = nil
-        held = []
-        context.fireChannelInactive()
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // A handshake may end between two turns, and nothing may overtake what is held then.
-        if isOver, held.isEmpty { context.fireChannelRead(data) } else { held.append(data) }
-    }
-
-    func channelReadComplete(context: ChannelHandlerContext) {
-        guard !held.isEmpty else {
-            context.fireChannelReadComplete()
-            return leave(context)
-        }
-        guard !isWaiting else { return }
-        isWaiting = true
-        queue.wait(self)
-    }
-
-    /// What the client sends meanwhile waits in its socket.
-    func read(context: ChannelHandlerContext) {
-        if isWaiting { wantsRead = true } else { context.read() }
-    }
-
-    /// Hands on what was held back.
-    func goOn() {
-        guard let context else { return }
-        isWaiting = false
-        let bytes = held
-        held = []
-        for data in bytes { context.fireChannelRead(data) }
-        context.fireChannelReadComplete()
-        // Before this handler goes: afterwards nobody would hear of it.
-        if wantsRead {
-            wantsRead = false
-            context.read()
-        }
-        leave(context)
-    }
-
-    /// Goes once the handshake is done, so that nothing has to pass through here any more.
-    private func leave(_ context: ChannelHandlerContext) {
-        guard isOver, self.context != nil else { return }
-        context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 }

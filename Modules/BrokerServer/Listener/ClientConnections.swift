@@ -43,7 +43,8 @@ final class ClientConnections {
         self.memory = ClientMemory(options, limits, nextTurn: nextTurn)
         self.watch = ConnectionWatch(nextTurn)
         self.limits = limits
-        self.handshakes = TLSHandshakeQueue(eventLoop: nextTurn.eventLoop)
+        // 128 short records take about as long to decrypt as a full read of long ones.
+        self.handshakes = TLSHandshakeQueue(eventLoop: nextTurn.eventLoop, recordsMax: 128)
     }
 
     /// The users of all connections.

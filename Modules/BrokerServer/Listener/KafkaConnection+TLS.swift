@@ -16,6 +16,9 @@ extension KafkaConnection {
 
     /// Counts and logs why the connection fails.
     func note(_ error: any Error) {
+        if let dropped = error as? TLSRecordsDropped {
+            return broker.watch.droppedProduces(peer, dropped.description, broker.logger)
+        }
         guard let error = error as? TLSHandshakeError else {
             return BrokerLogLines.connectionFailed(peer, error, broker.logger)
         }

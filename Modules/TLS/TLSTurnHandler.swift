@@ -1,0 +1,101 @@
+import NIOCore
+
+/// Holds back what a client sends until it is its turn: its handshake, and many short records.
+final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    private let queue: TLSHandshakeQueue
+    private var context: ChannelHandlerContext?
+    private var held: [NIOAny] = []
+    private var isWaiting = false
+    private var wantsRead = false
+    private var records = RecordCounter()
+    /// Whether the handshake is done.
+    var isOver = false
+
+    init(_ queue: TLSHandshakeQueue) { self.queue = queue }
+
+    var isOpen: Bool { context != nil }
+
+    /// From where the client calls, without its port; it is kept, since a closed socket has none.
+    private(set) lazy var address = context?.channel.remoteAddress?.ipAddress ?? ""
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        finish(context)
+        self.context = nil
+        held = []
+        context.fireChannelInactive()
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        finish(context)
+        context.fireErrorCaught(error)
+    }
+
+    /// Hands on the last records without a turn: a client may send and close at once.
+    ///
+    /// A crowded address loses them, or it could avoid all turns by closing its connections.
+    private func finish(_ context: ChannelHandlerContext) {
+        guard isOver, !held.isEmpty else { return }
+        guard queue.isCrowded(address) else { return goOn() }
+        held = []
+        context.fireErrorCaught(TLSRecordsDropped())
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let isCostly = queue.recordsMax.map { records.count(in: unwrapInboundIn(data)) > $0 }
+        // Nothing may overtake what is held.
+        guard isOver, held.isEmpty, isCostly != true else { return held.append(data) }
+        context.fireChannelRead(data)
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        guard !held.isEmpty else {
+            context.fireChannelReadComplete()
+            return leave(context)
+        }
+        guard !isWaiting else { return }
+        isWaiting = true
+        queue.wait(self)
+    }
+
+    /// What the client sends meanwhile waits in its socket.
+    func read(context: ChannelHandlerContext) {
+        if isWaiting { wantsRead = true } else { context.read() }
+    }
+
+    /// Hands on what was held back.
+    func goOn() {
+        guard let context else { return }
+        isWaiting = false
+        let bytes = held
+        held = []
+        for data in bytes { context.fireChannelRead(data) }
+        context.fireChannelReadComplete()
+        // Before this handler goes: afterwards nobody would hear of it.
+        if wantsRead {
+            wantsRead = false
+            context.read()
+        }
+        leave(context)
+    }
+
+    /// Leaves the pipeline after the handshake, unless records have to be counted.
+    private func leave(_ context: ChannelHandlerContext) {
+        guard isOver, queue.recordsMax == nil, self.context != nil else { return }
+        context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
+    }
+}
+
+/// A client has closed its connection, and the last bytes that it has sent are not decrypted.
+public struct TLSRecordsDropped: Error, CustomStringConvertible {
+    /// The reason, for the log.
+    public var description: String { "too many connections of its address send short TLS records" }
+}
