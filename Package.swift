@@ -18,6 +18,9 @@ let settings: [SwiftSetting] = [
 /// three times as long.
 let unoptimised = settings + [.unsafeFlags(["-Xfrontend", "-Onone"], .when(configuration: .debug))]
 
+/// The plain `Tools/check` compiles no tests that it skips, and one executable for all verbs.
+let isPlainCheck = Context.environment["MARTLET_PLAIN_CHECK"] == "1"
+
 /// The plain `Tools/check` would need longer to optimise these than it would save in their tests.
 let coldIfQuick = [
     "BrokerServer", "KafkaProtocol", "Metadata", "InterBroker", "RaftTransport", "Security", "TLS",
@@ -307,7 +310,7 @@ let verbs: [Target] = [
     verb("restore", ["Backup", "KafkaClient", "Model", "RecordBatch", nioCore]),
     verb("consume", ["KafkaClient", "RecordBatch", "Model", nioCore]),
     verb("bench", ["KafkaClient", "KafkaProtocol", "RecordBatch", "Model", nioCore]),
-].flatMap { $0 }
+].flatMap { $0 }.filter { !isPlainCheck || $0.type != .executable }
 
 let tools: [Target] = [
     tool("brokerd", ["BrokerAssembly", "Daemon"]),
@@ -401,9 +404,6 @@ let decoders: Imports = [
     "Systemd", "Disk", "Compression", "Settings", "RaftLog", "KafkaClient", "JournalHistory",
     "RaftHost", "RaftTransport", "BrokerServer", "Controller", "Security", "ActivityLog", nioCore,
 ]
-
-/// The plain `Tools/check` does not compile those tests with daemons that it does not run.
-let isPlainCheck = Context.environment["MARTLET_PLAIN_CHECK"] == "1"
 
 /// Tests that drive real daemons and clients; they need MARTLET_SLOW=1.
 let slowTests: [Target] = [
