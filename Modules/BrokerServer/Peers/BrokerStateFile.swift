@@ -12,7 +12,7 @@ import Synchronization
 /// - Shape: the file `broker.json` in the data directory; JSON with sorted keys, replaced as a
 ///   whole (new file, sync, rename, sync of the directory), so that it is never half written.
 ///   A first field `checksum` has the CRC-32C of all bytes behind its comma. Releases up to 0.10.11
-///   ignore it, and write none.
+///   ignore it, and write none. An empty `broker.json.new` holds an inode for the next write.
 /// - Thread: any; writes run on the disk executor, one after the other.
 public final class BrokerStateFile: ControllerEpochStore {
     /// The file's content.
@@ -133,12 +133,15 @@ public final class BrokerStateFile: ControllerEpochStore {
         files: any FileStore,
         executor: any DiskExecutor
     ) throws(Failure) -> BrokerStateFile {
-        let state =
-            try read(directory: directory, files: files) ?? State(brokerID: broker.rawValue)
+        let found = try read(directory: directory, files: files)
+        let state = found ?? State(brokerID: broker.rawValue)
         guard state.brokerID == broker.rawValue else {
             throw .otherBroker(state.brokerID, path: "\(directory)/\(name)")
         }
-        return BrokerStateFile(directory, files, executor, state)
+        let file = BrokerStateFile(directory, files, executor, state)
+        // A new folder has to stay empty until it is a data directory.
+        if found != nil { file.prepareNextWrite() }
+        return file
     }
 
     /// The file's content; nil if there is none.
@@ -268,9 +271,17 @@ public final class BrokerStateFile: ControllerEpochStore {
         do throws(DiskError) {
             let bytes = Self.sealed(Array(text.readableBytesView.dropFirst()))
             try files.replace(Self.name, in: directory, with: bytes)
+            prepareNextWrite()
             return .success(())
         } catch {
             return .failure(.disk(error))
         }
+    }
+
+    /// Makes the file that the next write uses on its way, if that is possible.
+    ///
+    /// Then a disk without free inodes still takes a new epoch, without which nothing is deleted.
+    private func prepareNextWrite() {
+        _ = try? files.open("\(directory)/\(Self.name).new", .create)
     }
 }

@@ -25,6 +25,24 @@ import Testing
         }
     }
 
+    @Test func `the file for the next write is made before inodes can run out`() async throws {
+        let executor = ThreadExecutor(name: "state")
+        defer { executor.stop() }
+        let file = try BrokerStateFile.ofFirstBroker(in: files, on: executor)
+        #expect(try files.list("/state").isEmpty)
+        for epoch: ControllerEpoch in [1, 2] {
+            try await file.save(epoch)
+            #expect(files.contents(of: "\(path).new") == [])
+        }
+        // No file can be made now: another program takes every inode at once.
+        files.fail(.open, path: "\(path).new", code: 28)
+        try await file.save(ControllerEpoch(3))
+        #expect(try files.list("/state") == ["broker.json"])
+        let restarted = try BrokerStateFile.ofFirstBroker(in: files, on: executor)
+        #expect(restarted.controllerEpoch == 3)
+        #expect(files.contents(of: "\(path).new") == [])
+    }
+
     @Test func `a file without a checksum is read`() throws {
         try files.makeDirectory("/state")
         let text = #"{"broker_id":1,"controller_epoch":7,"format_version":1}"#
