@@ -131,8 +131,7 @@ struct PushTable {
         entry.isInFlight = false
         entry.version = nil
         entry.failingSince = entry.failingSince ?? now
-        // These are the words of `OrderGate`; a refusal has no code.
-        entry.cannotStoreEpoch = refusal?.error.hasSuffix("could not be stored") ?? false
+        entry.cannotStoreEpoch = refusal?.isEpochNotStored ?? false
         entry.retryAt = now + Self.retryDelay
         entries[broker] = entry
     }

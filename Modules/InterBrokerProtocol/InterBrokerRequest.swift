@@ -67,6 +67,17 @@ public struct Refusal: Error, Equatable, Sendable, CustomStringConvertible {
         Refusal(notControllerLeaderText, leaderID: leaderID, leaderAddress: leaderAddress)
     }
 
+    /// The broker cannot write the controller's epoch to its disk, so it obeys no order.
+    public static func epochNotStored(_ epoch: ControllerEpoch) -> Refusal {
+        Refusal("controller epoch \(epoch) \(epochNotStoredText)")
+    }
+
+    /// Whether this is ``epochNotStored(_:)``, of any epoch.
+    public var isEpochNotStored: Bool { error.hasSuffix(Self.epochNotStoredText) }
+
+    /// Other releases send and expect these words, too.
+    private static let epochNotStoredText = "could not be stored"
+
     /// Whether another broker has this one's number.
     public var isBrokerIDTaken: Bool { error == Self.brokerIDTakenText }
 

@@ -1,4 +1,5 @@
 import InterBrokerProtocol
+import Model
 import Testing
 
 @testable import Controller
@@ -13,7 +14,7 @@ import Testing
                 return troubles.count == 1 && troubles[0].advice.contains(word)
             }
         }
-        world.brokers.change(3) { $0.refusal = Refusal("controller epoch 1 could not be stored") }
+        world.brokers.change(3) { $0.refusal = .epochNotStored(1) }
         try await world.registerAll()
         try await waitForAdvice(with: "inodes")
         world.brokers.change(3) { $0.refusal = Refusal("IP address not allowed") }

@@ -59,7 +59,7 @@ public actor OrderGate {
         }
         guard epoch > newest else { return }
         guard await save(epoch) else {
-            throw PeerRefusal(.epochNotStored, "controller epoch \(epoch) could not be stored")
+            throw PeerRefusal(.epochNotStored, Refusal.epochNotStored(epoch).error)
         }
     }
 
