@@ -5,8 +5,7 @@ extension String {
     func hasBytes(of other: String) -> Bool {
         guard utf8.count == other.utf8.count else { return false }
         if utf8Span.isKnownASCII, other.utf8Span.isKnownASCII { return self == other }
-        var (mine, theirs) = (self, other)
-        return mine.withUTF8 { one in theirs.withUTF8 { one.elementsEqual($0) } }
+        return compareBytes(with: other) == 0
     }
 
     /// Whether this text comes before another one, byte for byte.
@@ -15,8 +14,33 @@ extension String {
     /// take seconds for the members of a group.
     func hasBytes(before other: String) -> Bool {
         if utf8Span.isKnownASCII, other.utf8Span.isKnownASCII { return self < other }
+        return compareBytes(with: other) < 0
+    }
+
+    /// Negative if this text comes first, 0 if both are the same.
+    private func compareBytes(with other: String) -> Int {
         var (mine, theirs) = (self, other)
-        return mine.withUTF8 { one in theirs.withUTF8 { one.lexicographicallyPrecedes($0) } }
+        return mine.withUTF8 { one in
+            theirs.withUTF8 {
+                Self.compare(UnsafeRawBufferPointer(one), UnsafeRawBufferPointer($0))
+            }
+        }
+    }
+
+    private static func compare(_ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer)
+        -> Int
+    {
+        let end = Swift.min(one.count, other.count)
+        var place = 0
+        // Eight bytes at a time: names may have 32 KB in common.
+        while place + 8 <= end,
+            one.loadUnaligned(fromByteOffset: place, as: UInt64.self)
+                == other.loadUnaligned(fromByteOffset: place, as: UInt64.self)
+        {
+            place += 8
+        }
+        while place < end, one[place] == other[place] { place += 1 }
+        return place < end ? Int(one[place]) - Int(other[place]) : one.count - other.count
     }
 }
 

@@ -59,7 +59,7 @@ enum DescribeTopicPartitionsHandler {
         let limit = min(max(1, Int(body.responsePartitionLimit)), partitionsMax)
         var room = limit
         for (name, topic) in topics(broker, body, all) {
-            let isAtCursor = name == body.cursor?.topicName
+            let isAtCursor = body.cursor?.topicName.hasBytes(of: name) ?? false
             let first = isAtCursor ? Int(body.cursor?.partitionIndex ?? 0) : 0
             guard room > 0, response.topics.count < topicsMax else {
                 response.nextCursor = cursor(name, first)
@@ -99,14 +99,19 @@ enum DescribeTopicPartitionsHandler {
             return names.map { ($0, broker.metadata.topic(named: $0)) }
         }
         let start = body.cursor?.topicName ?? ""
-        let topics = all.drop { $0.name.text < start }
+        let topics = all.drop { $0.name.text.hasBytes(before: start) }
         return topics.prefix(topicsMax + 1).map { ($0.name.text, $0) }
     }
 
-    /// The names of a request from its cursor on, in order, each once.
+    /// The names of a request from its cursor on, in the order of their bytes, each once.
     static func sorted(_ body: DescribeTopicPartitionsRequest) -> [String] {
         let start = body.cursor?.topicName ?? ""
-        return Set(body.topics.lazy.map(\.name)).filter { $0 >= start }.sorted()
+        let wanted = body.topics.map(\.name).filter { !$0.hasBytes(before: start) }
+        var names: [String] = []
+        for name in wanted.sortedByBytes() where names.last?.hasBytes(of: name) != true {
+            names.append(name)
+        }
+        return names
     }
 
     private static func cursor(

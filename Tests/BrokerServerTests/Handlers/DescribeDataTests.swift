@@ -114,6 +114,16 @@ import Testing
         return pages
     }
 
+    @Test func `names of described topics are compared by their bytes`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        let names = ["e\u{301}", "f", "\u{e9}", "\u{e9}a"].map { "same start " + $0 }
+        let pages = try await Self.describe(client, names + names)
+        let answered: [[UInt8]] = pages.joined().map { Array(($0.name ?? "").utf8) }
+        #expect(answered == names.map { Array($0.utf8) })
+        try await broker.stop()
+    }
+
     @Test func `topics are described page by page`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("b", partitions: 3)
