@@ -254,7 +254,8 @@ final class PartitionQueue {
         }
         if isDraining {
             if inFlight == 0 { drained() }
-        } else {
+        } else if options.acks != .none {
+            // Without answers this runs inside of `pump`: each batch would make the stack deeper.
             pump()
         }
     }

@@ -3,6 +3,7 @@ import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
+import Synchronization
 import Testing
 
 @Suite struct ProducerTests {
@@ -66,6 +67,27 @@ import Testing
         }
         try await ClusterClientTests.send(Self.values, over: client, options: Self.oneByOne)
         #expect(await broker.values("orders") == Self.values)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `batches without answers do not make the stack grow`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        var options = Self.oneByOne
+        options.acks = .none
+        let depths = Mutex<Set<Int>>([])
+        let producer = await Producer(client, options: options) { _, _ in
+            var local = 0
+            let depth = withUnsafeMutablePointer(to: &local) { Int(bitPattern: $0) }
+            depths.withLock { _ = $0.insert(depth) }
+        }
+        // All of them wait until the leader is known.
+        try await producer.send(Self.values.map { ClusterClientTests.record($0) })
+        await producer.flush()
+        let depthCount = depths.withLock { $0.count }
+        #expect(depthCount == 1)
+        #expect(await broker.values("orders") == Self.values)
+        await producer.close()
         await client.close()
         await broker.stop()
     }
