@@ -33,9 +33,12 @@ final class ShareChecker {
         }
     }
 
+    let deliveriesMax: Int16
     private(set) var violation: String?
     private(set) var deliveries: [Place: [Delivery]] = [:]
     private var letters: Set<Place> = []
+
+    init(deliveriesMax: Int16) { self.deliveriesMax = deliveriesMax }
 
     func fail(_ violation: String) { self.violation = self.violation ?? violation }
 
@@ -61,7 +64,7 @@ final class ShareChecker {
             fail("NoneLost: \(name) was neither accepted nor became a dead letter")
         }
         for (index, one) in all.enumerated() {
-            if one.count > ShareSimulation.deliveriesMax {
+            if one.count > deliveriesMax {
                 fail("Tries: \(name) came \(one.count) times")
             }
             if one.isConfirmed, one.verdict == .accept, letters.contains(place) {

@@ -29,9 +29,8 @@ final class ShareSimulation: SimulatedCluster {
     /// Microseconds.
     static let lock: UInt64 = 2_000_000
     static let backoff: UInt64 = 200_000
-    static let deliveriesMax: Int16 = 3
 
-    let checker = ShareChecker()
+    let checker: ShareChecker
     private(set) var topicID = UniqueID.zero
     private let sabotage: ShareSabotage?
     private var members: [SimulatedShareMember] = []
@@ -42,6 +41,8 @@ final class ShareSimulation: SimulatedCluster {
 
     init(seed: UInt64, sabotage: ShareSabotage? = nil) throws {
         self.sabotage = sabotage
+        let tries: [Int16] = sabotage == nil ? [5, 3, 4] : [3]
+        checker = ShareChecker(deliveriesMax: tries[Int(seed % UInt64(tries.count))])
         try super.init(seed: seed)
         // Members go on talking to a leader that has been replaced.
         cutsClientsOff = false
@@ -114,7 +115,7 @@ final class ShareSimulation: SimulatedCluster {
         let configs = TopicConfigs([
             ConfigEntry("martlet.dead.letter.topic", Self.deadTopic),
             ConfigEntry("martlet.retry.backoff.ms", "\(Self.backoff / 1_000)"),
-            ConfigEntry("martlet.retry.max", "\(Self.deliveriesMax - 1)"), forEver,
+            ConfigEntry("martlet.retry.max", "\(checker.deliveriesMax - 1)"), forEver,
         ])
         try controllers.create(topic, partitions: Int(Self.partitions), configs: configs)
         try controllers.create(dead, partitions: 1, configs: TopicConfigs([forEver]))
@@ -144,7 +145,9 @@ final class ShareSimulation: SimulatedCluster {
     private func produce() {
         guard isStormy else { return }
         after(UInt64(random.below(200_000))) { [unowned self] in produce() }
-        let (partition, count) = (Int32(random.below(Int(Self.partitions))), 1 + random.below(4))
+        let partition = Int32(random.below(Int(Self.partitions)))
+        // Retries come in parts only if many records fail, and have more than three tries.
+        let count = checker.deliveriesMax > 3 && random.oneIn(30) ? 100 : 1 + random.below(4)
         guard let leader = leader(of: Self.topic, partition) else { return }
         let batch = testBatch(Array(repeating: "job", count: count))
         let frame = TestClient.frame(

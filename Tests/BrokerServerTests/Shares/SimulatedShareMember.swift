@@ -18,6 +18,8 @@ final class SimulatedShareMember {
     var isAlive = true
 
     private static let patience: UInt64 = 1_500_000
+    /// If it gets more records at once, it releases them all.
+    private static let workMax = 20
 
     init(_ simulation: ShareSimulation, partition: Int32) {
         (self.simulation, self.partition) = (simulation, partition)
@@ -111,7 +113,7 @@ final class SimulatedShareMember {
         guard renewals == 0 else { return renew(said, at: sent) }
         held = []
         for delivery in said {
-            delivery.verdict = draw()
+            delivery.verdict = said.count > Self.workMax ? .release : draw()
             // A record that is released waits, by whichever way its lock ends.
             let pause = delivery.verdict == .release ? ShareSimulation.backoff : 0
             delivery.heldUntil = min(delivery.heldUntil, sent) + pause
