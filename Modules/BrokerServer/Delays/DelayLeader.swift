@@ -116,7 +116,7 @@ extension DelayLeader {
         _ outcome: HalfOutcome,
         completion: @escaping (KafkaError, Int) -> Void
     ) {
-        let names = Set(wanted).filter { held.halves[$0] != nil }.sorted()
+        let names = Set(wanted).filter { held.halves[$0] != nil }.sortedByBytes()
         guard !names.isEmpty else { return completion(.none, 0) }
         let count = names.reduce(0) { $0 + (held.halves[$1]?.ids.count ?? 0) }
         partition.propose(names.map { .decide(name: $0, outcome) }) { completion($0, count) }

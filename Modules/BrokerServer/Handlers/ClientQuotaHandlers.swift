@@ -212,7 +212,7 @@ extension ClientQuotaHandlers {
                 throw Failure(message: "\(step.key) must be a number")
             }
         }
-        alteration.removed = removed.sorted()
+        alteration.removed = removed.sortedByBytes()
         return alteration
     }
 

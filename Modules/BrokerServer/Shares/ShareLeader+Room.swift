@@ -34,7 +34,7 @@ extension ShareLeader {
         guard search.notBefore <= service.now.uptime, let ask = service.askCoordinators else {
             return false
         }
-        let groups = table.groups.keys.sorted()
+        let groups = table.groups.keys.sortedByBytes()
         search.doubted = Set(groups)
         ask(groups) { [self] standings in
             let doubted = search.doubted ?? []
