@@ -122,14 +122,18 @@ extension ShareDeliveries {
 
     /// Where the next record for a member is, and how many may be locked; nil if none may.
     ///
-    /// - Parameter logEnd: the first offset that members may not see.
+    /// - Parameters:
+    ///   - logEnd: the first offset that members may not see.
+    ///   - prefersNew: whether new records come before those that are due for another try.
     func next(
         below logEnd: Int64,
+        prefersNew: Bool = false,
         _ rules: ShareRules,
         _ now: ShareTime
     ) -> (offset: Int64, count: Int64)? {
         let room = room(rules)
-        let due = runs.first { Self.isDue($0, rules, now) }
+        let takesNew = prefersNew && room.new > 0 && end < logEnd
+        let due = takesNew ? nil : runs.first { Self.isDue($0, rules, now) }
         let offset = due?.first ?? end
         let count = due == nil ? min(room.locks, room.new) : room.locks
         return count > 0 && offset < logEnd ? (offset, count) : nil

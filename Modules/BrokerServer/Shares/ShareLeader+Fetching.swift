@@ -51,9 +51,9 @@ extension ShareLeader {
                 acquire(for: wish, isFirst: isFirst, decided: decided, completion: completion)
             }
         }
-        guard let next = deliveries.next(below: logEnd(rules), rules, service.now) else {
-            return end(ShareFind())
-        }
+        let prefersNew = preferringNew.remove(group) != nil
+        let next = deliveries.next(below: logEnd(rules), prefersNew: prefersNew, rules, service.now)
+        guard let next else { return end(ShareFind()) }
         reading.insert(group)
         let gone = partition.abortedGone
         partition.readForShares(
@@ -116,6 +116,8 @@ extension ShareLeader {
             decided(ShareFind())
             return completion(ShareFind())
         }
+        // With two tries, new records that fail in an outage would all need a single last try.
+        if step.isAlone, rules.deliveriesMax > 2 { preferringNew.insert(wish.group) }
         var find = ShareFind(locked: step.changes.filter { $0.lock != nil }, isAlone: step.isAlone)
         var rest = find.locked[...]
         for (batch, place) in zip(batches, offsets) {

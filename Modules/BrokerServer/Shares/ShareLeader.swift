@@ -17,6 +17,10 @@ final class ShareLeader {
     ///
     /// Those that are finding out where to begin are among them.
     var reading: Set<String> = []
+    /// The groups whose last fetch got a part of their retries, so that new records are next.
+    ///
+    /// Otherwise thousands of bad records, each with a fetch of its own, would block the partition.
+    var preferringNew: Set<String> = []
     /// Where the log ended at the first fetch of groups whose coordinators have not answered.
     var firstEnds: [String: Int64] = [:]
     /// The uptime before which a group writes no dead letters; the largest one while it does.
@@ -58,6 +62,7 @@ final class ShareLeader {
             if let step, !step.changes.isEmpty { take(step, of: group) { _ in } }
             writeDeadLetters(of: group)
         }
+        for group in preferringNew where table.groups[group] == nil { preferringNew.remove(group) }
         offer()
     }
 }

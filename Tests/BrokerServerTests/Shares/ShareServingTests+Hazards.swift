@@ -95,6 +95,21 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `new records take turns with single last tries`() async throws {
+        let (broker, client) = try await start(group: ["share.delivery.count.limit": "3"])
+        try await produce(client, testBatch(["a", "b", "c"]))
+        let member = try await ShareMember("1", broker)
+        for _ in 1...2 {
+            _ = try await member.fetch()
+            _ = try await member.say(.init(0...2, .release))
+        }
+        try await produce(client, testBatch(["d", "e"]))
+        for expected in [["ax3"], ["dx1", "ex1"], ["bx3"], ["cx3"]] {
+            #expect(try await member.fetch() == expected)
+        }
+        try await broker.stop()
+    }
+
     @Test func `what a member has left behind gets its last try alone`() async throws {
         let (broker, client) = try await start(partitions: 2, topic: ["martlet.retry.max": "1"])
         try await produce(client, testBatch(["a", "b"]))
