@@ -270,7 +270,16 @@ public final class BrokerStateFile: ControllerEpochStore {
         }
         do throws(DiskError) {
             let bytes = Self.sealed(Array(text.readableBytesView.dropFirst()))
-            try files.replace(Self.name, in: directory, with: bytes)
+            do throws(DiskError) {
+                try files.replace(Self.name, in: directory, with: bytes)
+            } catch {
+                // After a start as root, the prepared file belongs to root.
+                let isRefused = error.operation == .open && !error.isShortage && !error.isOutOfRoom
+                guard isRefused, (try? files.remove(nextPath)) != nil else {
+                    throw error
+                }
+                try files.replace(Self.name, in: directory, with: bytes)
+            }
             prepareNextWrite()
             return .success(())
         } catch {
@@ -282,6 +291,8 @@ public final class BrokerStateFile: ControllerEpochStore {
     ///
     /// Then a disk without free inodes still takes a new epoch, without which nothing is deleted.
     private func prepareNextWrite() {
-        _ = try? files.open("\(directory)/\(Self.name).new", .create)
+        _ = try? files.open(nextPath, .create)
     }
+
+    private var nextPath: String { "\(directory)/\(Self.name).new" }
 }

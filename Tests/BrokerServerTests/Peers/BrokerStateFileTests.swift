@@ -43,6 +43,18 @@ import Testing
         #expect(files.contents(of: "\(path).new") == [])
     }
 
+    @Test func `a prepared file that cannot be opened is made anew`() async throws {
+        let executor = ThreadExecutor(name: "state")
+        defer { executor.stop() }
+        let file = try BrokerStateFile.ofFirstBroker(in: files, on: executor)
+        try await file.save(ControllerEpoch(1))
+        // In memory, only the opening of a new file can fail.
+        try files.remove("\(path).new")
+        files.fail(.open, path: "\(path).new", code: 13)
+        try await file.save(ControllerEpoch(2))
+        #expect(try BrokerStateFile.ofFirstBroker(in: files, on: executor).controllerEpoch == 2)
+    }
+
     @Test func `a file without a checksum is read`() throws {
         try files.makeDirectory("/state")
         let text = #"{"broker_id":1,"controller_epoch":7,"format_version":1}"#
