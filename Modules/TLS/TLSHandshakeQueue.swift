@@ -11,10 +11,8 @@ import Synchronization
 ///
 /// - Thread: the event loop.
 public final class TLSHandshakeQueue {
-    /// An address is crowded while more of its connections wait.
-    static let crowdCount = 64
-
     let recordsMax: Int?
+    let times: DecryptionTimes
     private let eventLoop: any EventLoop
     private let catchUpMax: TimeAmount
     private let now: () -> NIODeadline
@@ -31,7 +29,7 @@ public final class TLSHandshakeQueue {
     ///   - catchUpMax: for how long handshakes may go on in a row after the loop was busy for as
     ///     long. With zero one goes on in each turn of the loop, however long its turns are.
     ///   - recordsMax: a read with more TLS records waits for a turn, also after the handshake;
-    ///     nil for no limit.
+    ///     nil for no limit. The limit is an eighth of this for an address that takes much time.
     ///   - now: the time, by which the cost of a handshake is measured.
     public init(
         eventLoop: any EventLoop,
@@ -42,6 +40,7 @@ public final class TLSHandshakeQueue {
         self.eventLoop = eventLoop
         self.catchUpMax = catchUpMax
         self.recordsMax = recordsMax
+        self.times = DecryptionTimes(eventLoop: eventLoop, now: now)
         self.now = now
     }
 
@@ -59,9 +58,6 @@ public final class TLSHandshakeQueue {
         }
         work(for: connection)
     }
-
-    /// Whether many connections of an address wait; closed ones count until their turn.
-    func isCrowded(_ address: String) -> Bool { waiting[address]?.count ?? 0 > Self.crowdCount }
 
     private func work(for connection: TLSTurnHandler) {
         let start = now()

@@ -41,19 +41,29 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Hands on the last records without a turn: a client may send and close at once.
     ///
-    /// A crowded address loses them, or it could avoid all turns by closing its connections.
+    /// The time for that is limited, or a client could avoid all turns by closing its connections.
     private func finish(_ context: ChannelHandlerContext) {
         guard isOver, !held.isEmpty else { return }
-        guard queue.isCrowded(address) else { return goOn() }
+        var rest = held[...]
         held = []
-        context.fireErrorCaught(TLSRecordsDropped())
+        while queue.times[address] < DecryptionTimes.closedMax, let data = rest.popFirst() {
+            queue.times.measure(for: address) { context.fireChannelRead(data) }
+        }
+        context.fireChannelReadComplete()
+        if !rest.isEmpty { context.fireErrorCaught(TLSRecordsDropped()) }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let isCostly = queue.recordsMax.map { records.count(in: unwrapInboundIn(data)) > $0 }
+        let count = queue.recordsMax == nil ? 0 : records.count(in: unwrapInboundIn(data))
         // Nothing may overtake what is held.
-        guard isOver, held.isEmpty, isCostly != true else { return held.append(data) }
-        context.fireChannelRead(data)
+        guard isOver, held.isEmpty else { return held.append(data) }
+        guard let recordsMax = queue.recordsMax, count > recordsMax / 8 else {
+            return context.fireChannelRead(data)
+        }
+        guard count <= recordsMax, queue.times[address] < DecryptionTimes.openMax else {
+            return held.append(data)
+        }
+        queue.times.measure(for: address) { context.fireChannelRead(data) }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -97,5 +107,5 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
 /// A client has closed its connection, and the last bytes that it has sent are not decrypted.
 public struct TLSRecordsDropped: Error, CustomStringConvertible {
     /// The reason, for the log.
-    public var description: String { "too many connections of its address send short TLS records" }
+    public var description: String { "its address sends too many short TLS records" }
 }

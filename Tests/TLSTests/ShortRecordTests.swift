@@ -9,15 +9,20 @@ import Testing
     private let loop = EmbeddedEventLoop()
 
     /// Open connections, on which a read of four records has to wait for a turn.
-    private func pairs(_ count: Int) throws -> [Pair] {
+    ///
+    /// - Parameter cost: the time that each read takes after the handshakes.
+    private func pairs(_ count: Int, cost: TimeAmount = .zero) throws -> [Pair] {
         let folder = try CertificateFolder()
         try folder.make("server")
         let identity = try folder.identity("server")
         let trust = try TLSTrust(authorities: folder.file("ca.crt"))
-        var time = NIODeadline.uptimeNanoseconds(1_000_000)
-        let queue = TLSHandshakeQueue(eventLoop: loop, recordsMax: 3) { time }
+        var (time, step) = (NIODeadline.uptimeNanoseconds(0) + .seconds(10), TimeAmount.zero)
+        let queue = TLSHandshakeQueue(eventLoop: loop, recordsMax: 3) {
+            time = time + step
+            return time
+        }
         // With the clock set back, the pause after the last handshake is not over yet.
-        defer { time = .uptimeNanoseconds(0) }
+        defer { (time, step) = (.uptimeNanoseconds(0), cost) }
         return try (0..<count).map { _ in
             let server = try Side(on: loop) {
                 try identity.addServer(to: $0, clients: .none, minimum: .tls12, queue: queue)
@@ -46,21 +51,36 @@ import Testing
         let pair = try pairs(1)[0]
         for text in ["abc", "defg", "h"] { try send(text, on: pair) }
         #expect(pair.server.recorder.text == "abc")
-        loop.advanceTime(by: .seconds(1))
+        loop.advanceTime(by: .minutes(1))
         #expect(pair.server.recorder.text == "abcdefgh")
     }
 
-    @Test func `a client may close at once, but a crowd cannot avoid its turns that way`() throws {
-        let all = try pairs(TLSHandshakeQueue.crowdCount + 1)
-        for pair in all {
+    @Test func `many clients of one address may send and close at once`() throws {
+        for pair in try pairs(70) {
             try send("abcd", on: pair)
             pair.server.channel.pipeline.fireChannelInactive()
+            #expect(pair.server.recorder.text == "abcd")
         }
-        let last = try #require(all.last).server.recorder
-        #expect(all.dropLast().allSatisfy { $0.server.recorder.text == "abcd" })
-        #expect(last.text.isEmpty)
-        #expect(last.otherErrors.first is TLSRecordsDropped)
-        loop.advanceTime(by: .seconds(1))
+        loop.advanceTime(by: .minutes(1))
+    }
+
+    @Test func `a client that closes gets only a limited time without turns`() throws {
+        let pair = try pairs(1, cost: DecryptionTimes.readMax)[0]
+        for _ in 0..<20 { try send("abcd", on: pair) }
+        pair.server.channel.pipeline.fireChannelInactive()
+        #expect(pair.server.recorder.text == String(repeating: "abcd", count: 16))
+        #expect(pair.server.recorder.otherErrors.first is TLSRecordsDropped)
+        loop.advanceTime(by: .minutes(1))
+    }
+
+    @Test func `few records that cost much take turns, until the second is over`() throws {
+        let pair = try pairs(1, cost: DecryptionTimes.readMax)[0]
+        for _ in 0..<10 { try send("a", on: pair) }
+        #expect(pair.server.recorder.text.count == 8)
+        loop.advanceTime(by: .minutes(1))
+        try send("a", on: pair)
+        #expect(pair.server.recorder.text.count == 11)
+        loop.advanceTime(by: .minutes(1))
     }
 
     @Test func `records are counted wherever the reads divide them`() {
