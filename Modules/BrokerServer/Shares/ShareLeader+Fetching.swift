@@ -116,8 +116,9 @@ extension ShareLeader {
             decided(ShareFind())
             return completion(ShareFind())
         }
-        // With two tries, new records that fail in an outage would all need a single last try.
-        if step.isAlone, rules.deliveriesMax > 2 { preferringNew.insert(wish.group) }
+        // With fewer tries there are no parts: new records that fail would pile up, and have their
+        // last try together with a bad one.
+        if step.isAlone, rules.deliveriesMax > 3 { preferringNew.insert(wish.group) }
         var find = ShareFind(locked: step.changes.filter { $0.lock != nil }, isAlone: step.isAlone)
         var rest = find.locked[...]
         for (batch, place) in zip(batches, offsets) {

@@ -96,6 +96,21 @@ extension ShareServingTests {
     }
 
     @Test func `new records take turns with single last tries`() async throws {
+        let (broker, client) = try await start(group: ["share.delivery.count.limit": "4"])
+        try await produce(client, testBatch(["a", "b", "c"]))
+        let member = try await ShareMember("1", broker)
+        for _ in 1...3 {
+            _ = try await member.fetch()
+            _ = try await member.say(.init(0...2, .release))
+        }
+        try await produce(client, testBatch(["d", "e"]))
+        for expected in [["ax4"], ["dx1", "ex1"], ["bx4"], ["cx4"]] {
+            #expect(try await member.fetch() == expected)
+        }
+        try await broker.stop()
+    }
+
+    @Test func `with three tries new records wait for single last tries`() async throws {
         let (broker, client) = try await start(group: ["share.delivery.count.limit": "3"])
         try await produce(client, testBatch(["a", "b", "c"]))
         let member = try await ShareMember("1", broker)
@@ -104,7 +119,7 @@ extension ShareServingTests {
             _ = try await member.say(.init(0...2, .release))
         }
         try await produce(client, testBatch(["d", "e"]))
-        for expected in [["ax3"], ["dx1", "ex1"], ["bx3"], ["cx3"]] {
+        for expected in [["ax3"], ["bx3"], ["cx3"], ["dx1", "ex1"]] {
             #expect(try await member.fetch() == expected)
         }
         try await broker.stop()
