@@ -41,6 +41,10 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         ///
         /// It is the start of the last run before these, in milliseconds since 1970.
         public var missedSince: Int64?
+        /// When the last run began that has copied all of it, in milliseconds since 1970.
+        ///
+        /// Releases up to 0.10.22 do not note it; then the last run of the folder counts.
+        public var copiedAt: Int64?
         /// The files, in the order of their offsets.
         public var files: [File] = []
 
@@ -174,7 +178,32 @@ extension BackupManifest {
             let saved = topics.first(where: { $0.name == topic })
         else { return false }
         return saved.partitions.contains {
-            !$0.files.isEmpty && now - max(0, $0.missedSince ?? time) > kept
+            !$0.files.isEmpty && now - max(0, lastCopy(of: $0)) > kept
+        }
+    }
+
+    private func lastCopy(of partition: Partition) -> Int64 {
+        partition.copiedAt ?? partition.missedSince ?? time
+    }
+
+    /// Begins a run, which may fail or be for other topics: partitions keep their times.
+    public mutating func beginRun(at now: Int64) {
+        for topic in topics.indices {
+            for place in topics[topic].partitions.indices {
+                let last = lastCopy(of: topics[topic].partitions[place])
+                topics[topic].partitions[place].copiedAt = last
+            }
+        }
+        time = now
+    }
+
+    /// Notes that this run has copied some topics, except the partitions that it has left out.
+    public mutating func noteCopied(_ names: Set<String>) {
+        for topic in topics.indices where names.contains(topics[topic].name) {
+            for place in topics[topic].partitions.indices
+            where topics[topic].partitions[place].missedSince == nil {
+                topics[topic].partitions[place].copiedAt = time
+            }
         }
     }
 

@@ -93,6 +93,17 @@ import Testing
         #expect(manifest.lacks == ["orders-0 lacks all from offset 102 on: no leader answered"])
     }
 
+    @Test func `a run that has not copied a topic does not hide missed tombstones`() throws {
+        var (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
+        let settings = ["cleanup.policy": "compact", "delete.retention.ms": "1000"]
+        let late = manifest.time + 1001
+        manifest.beginRun(at: late - 1)
+        manifest.noteCopied(["other"])
+        #expect(manifest.mayMissTombstones(of: "orders", settings: settings, now: late))
+        manifest.noteCopied(["orders"])
+        #expect(!manifest.mayMissTombstones(of: "orders", settings: settings, now: late))
+    }
+
     @Test func `a compacted topic may lose keys if its backup has more than it keeps`() throws {
         let (_, manifest) = try Self.make(MemoryFiles(), batches: 50, fileBytesMax: 500)
         let topic = manifest.topics[0]

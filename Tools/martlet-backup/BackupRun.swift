@@ -43,7 +43,7 @@ final class BackupRun: Sendable {
         var manifest =
             folder.exists ? try folder.manifest() : BackupManifest(cluster: "", time: now)
         before = manifest
-        manifest.time = now
+        manifest.beginRun(at: now)
         state = Mutex(State(manifest: manifest))
     }
 
@@ -277,6 +277,10 @@ final class BackupRun: Sendable {
                 throw error
             }
             try endFiles(wholeUpTo: ranges.mapValues(\.upperBound))
+        }
+        try state.withLock {
+            $0.manifest.noteCopied(topics)
+            try folder.save($0.manifest)
         }
     }
 
