@@ -317,7 +317,10 @@ struct MirrorLoop {
                 if now != lag { (lag, lastMove) = (now, .now) }
                 let patience = Duration.nanoseconds(source.options.deadline.nanoseconds)
                 guard lastMove.duration(to: .now) < patience else {
-                    throw KafkaClientError.timedOut("\(now) offsets are left, and nothing comes")
+                    throw KafkaClientError.timedOut(
+                        "nothing comes, with \(Words.count(Int(now), "offset")) left; a "
+                            + "transaction may be open there"
+                    )
                 }
             }
             if lastNote.duration(to: .now) > pauses.note {
