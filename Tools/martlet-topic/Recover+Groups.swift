@@ -130,7 +130,9 @@ extension Recover {
         // Its consumers may have found out by themselves.
         let now = try await client.offsets(ofGroup: group)[partition]
         guard let now, now.offset > end else { return }
-        let refused = try await client.commit([partition: GroupOffset(offset: end)], toGroup: group)
+        // That note names the dead letters that still wait before the offset.
+        let back = GroupOffset(offset: end, note: group == RetriedLetters.group ? now.note : "")
+        let refused = try await client.commit([partition: back], toGroup: group)
         if let refusal = refused[partition] { throw refusal }
         print(printable("group '\(group)' is set back to offset \(end) of \(partition)"))
     }

@@ -135,21 +135,38 @@ extension ClusterTests {
             let command = "martlet group reset 'too late' orders/0 --to \(end)\n"
             #expect(doctor.output.contains(command), "\(doctor.report)")
             #expect(!doctor.output.contains("'ahead'"), "\(doctor.report)")
+            try await commit(
+                1 << 40,
+                of: "orders",
+                toGroup: RetriedLetters.group,
+                note: "0",
+                cluster
+            )
             let again = try await cluster.succeed("topic", "recover orders --yes")
             #expect(again.contains("'too late' is set back to offset \(end) "), "\(again)")
+            // The note says from where half messages still wait.
+            let client = makeClient(cluster)
+            let retried = try await client.offsets(ofGroup: RetriedLetters.group)
+            await client.close()
+            #expect(retried.values.map { "\($0.offset) \($0.note)" } == ["\(end) 0"])
         }
 
         private static func commit(
             _ offset: Int64,
             of topic: String,
             toGroup group: String,
+            note: String = "",
             _ cluster: TestCluster
         ) async throws {
-            let addresses = cluster.bootstrap.split(separator: ",").map { Address(String($0)) }
-            let client = ClusterClient(bootstrap: addresses.compactMap(\.self))
-            let offsets = [PartitionName(topic, 0): GroupOffset(offset: offset)]
+            let client = makeClient(cluster)
+            let offsets = [PartitionName(topic, 0): GroupOffset(offset: offset, note: note)]
             #expect(try await client.commit(offsets, toGroup: group).isEmpty)
             await client.close()
+        }
+
+        private static func makeClient(_ cluster: TestCluster) -> ClusterClient {
+            let addresses = cluster.bootstrap.split(separator: ",").map { Address(String($0)) }
+            return ClusterClient(bootstrap: addresses.compactMap(\.self))
         }
 
         @Test func `a second broker with a number ends with 78, and a command lets it in`()
