@@ -8,6 +8,9 @@ public struct TopicPlace: Sendable {
     /// The partition's number; nil for all of them.
     public let partition: Int32?
 
+    /// As it is typed.
+    public var text: String { partition.map { "\(topic)/\($0)" } ?? topic }
+
     /// Reads a place; made for `@Argument(transform:)`.
     ///
     /// - Throws: `ValidationError` if the text is none.

@@ -243,7 +243,9 @@ private final class LetterSender {
         for report in reports {
             guard let error = report.error else { continue }
             switch error {
-            case .refused(.messageTooLarge, _), .refused(.invalidRecord, _):
+            // A letter may name an internal topic, but a wrong --to must not use up letters.
+            case .refused(.invalidTopicException, _) where target == nil,
+                .refused(.messageTooLarge, _), .refused(.invalidRecord, _):
                 for tag in report.tags { refused[tag] = error }
             default: throw error
             }

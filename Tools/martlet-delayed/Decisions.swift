@@ -46,7 +46,7 @@ struct Cancel: ToolCommand {
     }
 
     func perform() async throws {
-        guard !all || yes || Terminal.confirm("Drop all messages that wait in \(topic.topic)?")
+        guard !all || yes || Terminal.confirm("Drop all messages that wait in \(topic.text)?")
         else { throw ToolFailure(.refused, "nothing was cancelled") }
         let (count, unread) = try await cluster.withClient("martlet-delayed") { client in
             var (count, unread) = (0, 0)
@@ -134,7 +134,7 @@ struct HalfOptions: ParsableArguments {
         guard count > 0 else {
             throw ToolFailure(
                 .refused,
-                "no half message '\(name)' waits in \(topic.topic)",
+                "no half message '\(name)' waits in \(topic.text)",
                 advice: "It may be decided already: martlet delayed list "
                     + ShellWord.topic(topic.topic)
             )

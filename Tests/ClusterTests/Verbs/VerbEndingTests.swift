@@ -36,7 +36,7 @@ extension ClusterTests {
         @Test func `a dead letter whose topic is gone does not hold up the others`() async throws {
             try await run("letters-gone") { cluster in
                 try await cluster.succeed("topic", "create letters --partitions 1")
-                for topic in ["gone", "no/name", "two\nlines", "a"] {
+                for topic in ["gone", "no/name", "two\nlines", "__consumer_offsets", "a"] {
                     let headers = ["reason=x", "topic='\(topic)'", "partition=0"]
                         .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
                     let value = "\(topic.prefix(1))\n"
@@ -69,6 +69,13 @@ extension ClusterTests {
                 try await cluster.succeed("topic", "alter closed --reset min.insync.replicas")
                 try await cluster.succeed("dead-letters", retry)
                 #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\na\n")
+            }
+        }
+
+        @Test func `delayed names the partition whose messages it would drop`() async throws {
+            try await run("delayed-place") { cluster in
+                let asked = try await cluster.attempt("delayed", "cancel a/0 --all")
+                #expect((asked.output + asked.errors).contains("wait in a/0?"), "\(asked.report)")
             }
         }
 
