@@ -265,8 +265,7 @@ extension ClassicGroup {
             return refuse(request, ticket, .coordinatorLoadInProgress)
         }
         let oldLeader = leader
-        answerJoin(member, JoinAnswer(error: .fencedInstanceID, memberID: old.id))
-        answerSync(member, SyncAnswer(error: .fencedInstanceID))
+        refuseWaiting(member, .fencedInstanceID)
         members[member].id = request.freshMemberID
         if leader == old.id { leader = request.freshMemberID }
         update(member, request, ticket, now)

@@ -109,8 +109,7 @@ extension ClassicGroup {
     /// Takes a member out of the list; what it waits for is answered.
     mutating func remove(_ memberID: String) {
         guard let member = index(of: memberID) else { return }
-        answerJoin(member, JoinAnswer(error: .unknownMemberID, memberID: memberID))
-        answerSync(member, SyncAnswer(error: .unknownMemberID))
+        refuseWaiting(member, .unknownMemberID)
         members.remove(at: member)
         if leader == memberID { leader = members.first?.id }
     }
@@ -122,17 +121,9 @@ extension ClassicGroup {
             LateMember(id: $0.id, clientID: $0.clientID, host: $0.clientHost, reason: reason)
         }
         actions.append(.noteRemoval(removed))
-        remove(late.map(\.id))
-    }
-
-    /// Takes many members out of the list at once.
-    mutating func remove(_ memberIDs: [String]) {
-        guard !memberIDs.isEmpty else { return }
-        let leaving = Set(memberIDs)
+        let leaving = Set(late.map(\.id))
         for member in members.indices where leaving.contains(members[member].id) {
-            let memberID = members[member].id
-            answerJoin(member, JoinAnswer(error: .unknownMemberID, memberID: memberID))
-            answerSync(member, SyncAnswer(error: .unknownMemberID))
+            refuseWaiting(member, .unknownMemberID)
         }
         members.removeAll { leaving.contains($0.id) }
         if let leader, leaving.contains(leader) { self.leader = members.first?.id }

@@ -135,10 +135,7 @@ struct ClassicGroup: Sendable {
 
     /// Ends the group here: every parked request is answered with the error.
     mutating func die(_ error: KafkaError) -> [ClassicGroupAction] {
-        for member in members.indices {
-            answerJoin(member, JoinAnswer(error: error, memberID: members[member].id))
-            answerSync(member, SyncAnswer(error: error))
-        }
+        for member in members.indices { refuseWaiting(member, error) }
         for store in storing {
             if case .staticReturn(let ticket, let answer) = store.purpose {
                 actions.append(
@@ -202,6 +199,12 @@ extension ClassicGroup {
         guard let ticket = members[member].sync else { return }
         members[member].sync = nil
         actions.append(.answerSync(ticket, answer))
+    }
+
+    /// Answers what a member waits for with an error.
+    mutating func refuseWaiting(_ member: Int, _ error: KafkaError) {
+        answerJoin(member, JoinAnswer(error: error, memberID: members[member].id))
+        answerSync(member, SyncAnswer(error: error))
     }
 
     /// Starts the member's session anew.
