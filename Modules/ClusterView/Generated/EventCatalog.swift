@@ -184,6 +184,7 @@ New replicas are filled from the others while clients go on; when they have caug
 take the places of those that leave, whose data are then deleted.
 Follow it with: martlet cluster status
 To go back: martlet cluster reassign @MARTLET_TOPIC@/@MARTLET_PARTITION@ --cancel
+A topic that begins with a dash comes last, behind the options and "--".
 -- a0b6f7f1692147019d9b62396df6190b
 Subject: A partition's replicas are where they were to be
 Nothing needs to be done.
@@ -207,6 +208,7 @@ Nothing needs to be done. If a group changes its leader again and again, look fo
 a slow network between its brokers: the line says what this one saw of the leader before.
 The whole story, from the journals of all machines (--host):
 martlet why @MARTLET_TOPIC@/@MARTLET_PARTITION@
+A topic that begins with a dash comes last, behind the options and "--".
 -- a88a802fc4544cb9a731656b274a25c9
 Subject: A replica here is no longer its group's leader
 Another replica leads the group, or an election is under way, which takes about a second. Clients
@@ -214,6 +216,7 @@ find the new leader by themselves.
 Nothing needs to be done unless no broker says within some seconds that it leads the group:
 journalctl MARTLET_GROUP=@MARTLET_GROUP@ on all brokers, or
 martlet why @MARTLET_TOPIC@/@MARTLET_PARTITION@
+A topic that begins with a dash comes last, behind the options and "--".
 -- 94de42a8eac14d07ac686f7e9ebf1885
 Subject: A group has lost its quorum
 Its leader here hears no majority of the replicas and has stepped down. Nothing that was
@@ -265,6 +268,7 @@ martlet group reset GROUP TOPIC/PARTITION --to N, where N is the offset after th
 Share groups, backups and new copies stop there, too. All of them go on once these records and
 those before them are deleted; the later ones stay:
 martlet topic trim @MARTLET_TOPIC@ --partition @MARTLET_PARTITION@ --before N
+A topic that begins with a dash comes last, behind the options and "--".
 In __consumer_offsets and __transaction_state, groups and transactions go on, but that one change
 may be forgotten. Read about internal topics in martlet-operations(7), then trim with --before end.
 Partitions with three replicas repair such an entry by themselves. Check the disk and the memory

@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { save } from "./message.js";
 import { topicHeading } from "./topics.js";
 import { empty, View } from "./view.js";
-import { count, number, sentence } from "./words.js";
+import { count, lastArgument, number, sentence } from "./words.js";
 
 const ROWS_MAX = 500;
 const STARTS = {
@@ -166,7 +166,7 @@ export class MessagesView extends View {
       session.writers === "nobody"
         ? h("p", "This page only reads. Set ", h("code", "console.produce: true"),
           " in the broker's settings, or run ",
-          h("code", `echo hello | martlet produce ${this.parameters.topic}`))
+          h("code", `echo hello | martlet produce ${lastArgument(this.parameters.topic)}`))
         : h("form", { onsubmit },
           field("Value", h("textarea", { name: "value", rows: 3 })),
           h("div.controls", field("Key", h("input", { name: "key", placeholder: "none" })),

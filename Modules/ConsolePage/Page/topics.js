@@ -4,7 +4,7 @@ import { get } from "./api.js";
 import { logPicture, longestLog, sparkline, tile } from "./charts.js";
 import { h } from "./dom.js";
 import { card, colour, empty, heading, legend, link, meter, table, tag, View } from "./view.js";
-import { bytes, count, number, rate, sentence, short } from "./words.js";
+import { bytes, count, lastArgument, number, rate, sentence, short } from "./words.js";
 
 export const firstSteps = () => empty("No topics to show yet",
   h("p", "Write a first message, and its topic appears here:"),
@@ -136,7 +136,7 @@ export class SettingsView extends View {
       list("Set for this topic", settings.filter((setting) => !setting.is_default)),
       list("Defaults", settings.filter((setting) => setting.is_default)),
       h("p.muted", "To change one: ",
-        h("code", `martlet topic alter ${summary.name} --config NAME=VALUE`)),
+        h("code", `martlet topic alter --config NAME=VALUE ${lastArgument(summary.name)}`)),
     ];
   }
 }

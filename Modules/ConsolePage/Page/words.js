@@ -40,3 +40,6 @@ export function moment(time) {
 }
 
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** A topic as the last argument of a command, where it cannot pass for an option. */
+export const lastArgument = (topic) => topic?.startsWith("-") ? `-- ${topic}` : topic;
