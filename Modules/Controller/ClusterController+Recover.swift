@@ -29,9 +29,7 @@ extension ClusterController {
         }
         let asked = store.metadata
         let answers = await survey(info, leaderState)
-        let copies = answers.filter {
-            info.replica($0.node)?.isStarted == true && !Self.isOnlyLearner($0, info)
-        }
+        let copies = Self.copies(among: answers, info)
         do throws(RequestFailure) {
             if request.emptyAt != nil || request.recovers { try Self.requireNoneStopped(answers) }
             if let offset = request.emptyAt {
@@ -81,6 +79,21 @@ extension ClusterController {
         }
     }
 
+    /// The replicas that have records or a vote.
+    ///
+    /// The metadata do not tell all voters: a replica that joins gets its vote before the move
+    /// ends, and a first member has one even if it has never started.
+    private static func copies(
+        among answers: [PartitionCopy],
+        _ info: PartitionInfo
+    ) -> [PartitionCopy] {
+        let known = answers.filter {
+            info.replica($0.node)?.isStarted == true && !isOnlyLearner($0, info)
+        }
+        let voters = known.flatMap { $0.state?.voterLists ?? [] }.joined()
+        return answers.filter { known.contains($0) || voters.contains($0.node) }
+    }
+
     /// Whether a copy was a learner without data when the partition lost its leader.
     ///
     /// The partition cannot continue from it, and it had no vote.
@@ -116,6 +129,17 @@ extension ClusterController {
         }
     }
 
+    /// Throws if a first member is about to start: with it the others may elect a leader.
+    private func requireNoneStarting(of info: PartitionInfo) throws(RequestFailure) {
+        for replica in info.replicas
+        where !replica.isStarted && !replica.joins && store.metadata.isAt(replica) {
+            throw RequestFailure(
+                .invalidRequest,
+                "broker \(replica.broker) is about to start a copy: wait, or stop that broker"
+            )
+        }
+    }
+
     /// Throws if copies are being moved away that would not be replaced.
     ///
     /// If they came back, they could form a second group.
@@ -146,12 +170,14 @@ extension ClusterController {
         let best = try PartitionRecovery.best(of: copies)
         try requireNoMove(of: info, besides: best)
         try requireNoneOutOfReach(copies)
+        try requireNoneStarting(of: info)
         guard let broker = store.metadata.broker(best.node.broker),
             let caller = leaderState.callers[broker.id]
         else { throw RequestFailure(.requestTimedOut, "the best copy's broker is away again") }
         // The lost replicas are replaced first. If they come back, they must not form a second
         // group with the same group id.
-        let lost = info.desired.filter { $0.node != best.node && $0.isStarted }
+        let lost = info.desired.filter { $0.node != best.node }
+            .filter { replica in replica.isStarted || copies.contains { $0.node == replica.node } }
             .map { ReplicaReference(group: info.group, node: $0.node) }
         if !lost.isEmpty { try await commitForTopic(.replaceReplicas(lost)) }
         let known = leaderState.leaders.all.first { $0.group == info.group }?.term ?? 0
@@ -289,7 +315,7 @@ enum PartitionRecovery {
     /// - Throws: if a majority answers, which can elect a leader by itself, or if no copy does.
     static func best(of copies: [PartitionCopy]) throws(RequestFailure) -> PartitionCopy {
         let left = copies.filter { $0.state != nil }
-        guard !left.isEmpty else {
+        guard let best = left.max(by: isWorse) else {
             throw RequestFailure(
                 .invalidRequest,
                 "no copy is left that can be read, or none answers"
@@ -299,7 +325,12 @@ enum PartitionRecovery {
         // A learner may have the best copy, but does not count for a majority.
         let members = copies.count { $0.state?.isVoter != false }
         let voters = left.count { $0.state?.isVoter != false }
-        guard voters * 2 <= members, !hasLeader else {
+        // During a move, a majority of all copies may be none of the old or of the new voters.
+        let lists = left.filter { !isWorse($0, best) }.flatMap { $0.state?.voterLists ?? [] }
+        let lacksMajority = lists.contains { list in
+            left.count { list.contains($0.node) } * 2 <= list.count
+        }
+        guard voters * 2 <= members || lacksMajority, !hasLeader else {
             throw RequestFailure(
                 .invalidRequest,
                 """
@@ -309,10 +340,11 @@ enum PartitionRecovery {
                 """
             )
         }
-        func isWorse(_ one: PartitionCopy, _ other: PartitionCopy) -> Bool {
-            guard let one = one.state, let other = other.state else { return one.state == nil }
-            return (one.lastTerm, one.lastIndex) < (other.lastTerm, other.lastIndex)
-        }
-        return left.max(by: isWorse) ?? left[0]
+        return best
+    }
+
+    private static func isWorse(_ one: PartitionCopy, _ other: PartitionCopy) -> Bool {
+        guard let one = one.state, let other = other.state else { return one.state == nil }
+        return (one.lastTerm, one.lastIndex) < (other.lastTerm, other.lastIndex)
     }
 }

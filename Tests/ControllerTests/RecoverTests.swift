@@ -54,6 +54,35 @@ import Testing
         #expect(try PartitionRecovery.best(of: [longer, lost[0], lost[1]] + coming) == longer)
     }
 
+    @Test func `a majority of all copies is not enough while members change jointly`() throws {
+        func nodes(_ ids: Int32...) -> [NodeID] { ids.map { NodeID(owner: $0, incarnation: 1) } }
+        var held = state(index: 90, isVoter: true)
+        held.voterLists = [nodes(1, 4, 5), nodes(1, 2, 3)]
+        let left = [copy(1, held), copy(2, held), copy(3, held)]
+        #expect(left.contains(try PartitionRecovery.best(of: left + [copy(4, nil), copy(5, nil)])))
+        #expect(throws: RequestFailure.self) {
+            try PartitionRecovery.best(of: left + [copy(4, held), copy(5, nil)])
+        }
+    }
+
+    @Test func `voters count although the metadata do not know that they run`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        for id: Int32 in [2, 3] { world.brokers.change(id) { $0.isUp = false } }
+        _ = try await world.createTopic("orders", partitions: 1, timeoutMs: 0)
+        try await world.settle { world.log.store.metadata.startedReplicas(on: 1).count == 1 }
+        let founders = try #require(world.log.store.metadata.partition(1001)).info.replicas
+        world.brokers.change(1) { broker in
+            broker.held[1001] = state(index: 0, isVoter: true)
+            broker.held[1001]?.voterLists = [founders.map(\.node)]
+        }
+        for id: Int32 in [2, 3] { try await world.lose(id) }
+        let request = RecoverPartitionRequest(topicName: "orders", partitionID: 0, recovers: true)
+        let answer = try await world.controller.recoverPartition(request)
+        #expect(answer.errorCode == 0 && answer.copies.count == 3)
+        #expect(world.log.store.metadata.partition(1001)?.info.adding.count == 2)
+    }
+
     @Test func `a partition that was to move is recovered once that is taken back`() async throws {
         let world = await World()
         try await world.registerAll()

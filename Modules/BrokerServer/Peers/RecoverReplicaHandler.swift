@@ -45,7 +45,8 @@ extension Shard {
             // A replica without a vote never campaigns, so it remembers a leader that is gone.
             hasLeader: replica.leadership.leader != .none
                 && replica.leaderSilence < Partition.silentTicks.upperBound,
-            isVoter: (members.voters + members.votersOutgoing).contains(replica.nodeID)
+            isVoter: (members.voters + members.votersOutgoing).contains(replica.nodeID),
+            voterLists: [members.voters, members.votersOutgoing].filter { !$0.isEmpty }
         )
         guard let term = request.continueAfter else { return .success(state) }
         guard !state.hasLeader else { return .failure(Refusal("the group has a leader")) }

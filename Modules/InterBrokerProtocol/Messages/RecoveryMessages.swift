@@ -55,6 +55,10 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
     public var hasLeader: Bool
     /// Whether it votes, as far as it knows; nil from older releases.
     public var isVoter: Bool?
+    /// The voters that it knows; nil from older releases.
+    ///
+    /// While members change jointly there are two lists, and a leader needs a majority of each.
+    public var voterLists: [[NodeID]]?
 
     /// Makes a value from its fields.
     public init(
@@ -64,7 +68,8 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
         endOffset: Offset,
         highWatermark: Offset,
         hasLeader: Bool,
-        isVoter: Bool? = nil
+        isVoter: Bool? = nil,
+        voterLists: [[NodeID]]? = nil
     ) {
         self.term = term
         self.lastTerm = lastTerm
@@ -73,6 +78,7 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
         self.highWatermark = highWatermark
         self.hasLeader = hasLeader
         self.isVoter = isVoter
+        self.voterLists = voterLists
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -83,6 +89,7 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
         case highWatermark = "high_watermark"
         case hasLeader = "has_leader"
         case isVoter = "is_voter"
+        case voterLists = "voter_lists"
     }
 }
 
