@@ -359,7 +359,9 @@ extension ClusterController {
                 "Number of partitions must not be larger than \(TopicValidation.partitionsMax)."
             )
         }
-        guard topic.partitions.allSatisfy({ $0.reassignment == nil }) else {
+        // The replacement of an only copy may never end, also if that copy works again.
+        guard topic.partitions.allSatisfy({ $0.reassignment == nil || $0.brokers.count == 1 })
+        else {
             throw RequestFailure(
                 .reassignmentInProgress,
                 "Replicas of topic \(topic.name) are being moved: ask again when that has ended."

@@ -171,6 +171,20 @@ import Testing
         }
     }
 
+    @Test func `a topic can grow after its only copy was found damaged`() async throws {
+        let world = await World()
+        try await world.register(1)
+        _ = try await world.createTopic("orders", partitions: 1, replicas: 1)
+        _ = try await world.log.propose(.replaceReplicas(world.log.store.metadata.replicas(on: 1)))
+        #expect(world.log.store.metadata.reassignmentCount == 1)
+        let request = ControllerCreatePartitionsRequest(
+            topics: [PartitionIncrease(name: "orders", count: 2)]
+        )
+        let controller = world.controller
+        let answer = try await world.whileTicking { try await controller.createPartitions(request) }
+        #expect(answer.topics.map(\.errorCode) == [0])
+    }
+
     // MARK: Brokers
 
     @Test func `a number is free for another machine once a command says so`() async throws {
