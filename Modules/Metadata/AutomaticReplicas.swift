@@ -13,8 +13,7 @@ extension ClusterMetadata {
     /// How many copies a new topic gets if its request names no number: 3 with at least 3 brokers,
     /// else 1.
     ///
-    /// If most of the brokers are offline it is 1, because a partition with 3 copies could not be
-    /// written to.
+    /// With fewer than 2 brokers online it is 1: a partition with 3 copies would have no majority.
     public var automaticReplicas: Int {
         let staying = brokers.filter { !isLeaving($0.id) }
         return staying.count >= Self.automaticReplicasMax

@@ -89,7 +89,8 @@ extension ClusterMetadata {
         guard isFree(run.broker) else { return [.refused(.brokerInUse(run.broker))] }
         brokers.removeAll { $0.id == run.broker }
         releasedBrokers.removeAll { $0 == run.broker }
-        // If its directories ever come back, what is in them is recognised as removed.
+        // If its directories ever come back, replicas that have moved away are deleted then. Those
+        // of deleted topics are unknown without a tombstone: they are stopped and kept.
         for position in tombstones.indices {
             tombstones[position].unconfirmed.removeAll { $0.broker == run.broker }
         }

@@ -21,7 +21,7 @@ public struct ClusterMetadata: Equatable, Sendable {
     public internal(set) var controllerReplicas: [ControllerReplica] = []
     /// The newest incarnation of every controller, in order of ids.
     public internal(set) var controllerIncarnations: [ControllerIncarnation] = []
-    /// Every broker that has ever registered, in order of ids.
+    /// Every broker that has registered and was not removed, in order of ids.
     public internal(set) var brokers: [BrokerInfo] = []
     /// Released brokers: another machine may take their numbers; in order of ids.
     public internal(set) var releasedBrokers: [BrokerID] = []
@@ -66,7 +66,7 @@ public struct ClusterMetadata: Equatable, Sendable {
 // MARK: Lookup
 
 extension ClusterMetadata {
-    /// The broker with this number, if it has ever registered.
+    /// The broker with this number, if it has registered and was not removed.
     public func broker(_ id: BrokerID) -> BrokerInfo? {
         let position = brokers.firstPosition { $0.id >= id }
         return position < brokers.count && brokers[position].id == id ? brokers[position] : nil

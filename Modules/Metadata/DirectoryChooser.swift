@@ -17,7 +17,7 @@ struct DirectoryChooser {
         }
     }
 
-    /// The directory of the next replica on a broker; the replica replicaCounts from now on.
+    /// The directory of the next replica on a broker; the replica counts from now on.
     mutating func next(on broker: BrokerInfo) -> DirectoryID {
         guard let more = broker.moreDirectories else { return broker.directoryID }
         var directory = broker.directoryID

@@ -79,7 +79,7 @@ public final class RaftManager {
             shard.common.repairs.wrappingAdd(change, ordering: .relaxed)
         }
     }
-    /// Which of them the journal is told of.
+    /// Which damaged entries the journal is told of.
     var damageLines = DamageLines()
     /// Questions for records before a log, until the budget has room for their answers.
     var baseQuestions: Deque<(Replica, ReceivedMessage)> = []

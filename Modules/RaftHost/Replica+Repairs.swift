@@ -41,7 +41,7 @@ struct Repairs {
     var wantsWholeBase = false
     /// How many fetches of records before the log have ended with an error since one was taken.
     var failedFetches = 0
-    /// Whether it was told that the log cannot begin behind one that others have cleaned away.
+    /// Whether the journal says that the log cannot begin behind an entry that was cleaned away.
     var hasToldOfPlace = false
     /// Whether the refusal of another replica's records was logged; false once some are taken.
     var hasToldOfRefusal = false

@@ -48,7 +48,7 @@ public final class Replica {
     /// What its manager keeps for the data directory that holds the log.
     unowned let storage: StorageDirectory
     var pending: Deque<PendingProposal> = []
-    /// The functions among those that hear how a proposal ended, by number.
+    /// The functions that wait for the end of a proposal, by number.
     var completions: [UInt64: (ProposalOutcome) -> Void] = [:]
     var nextCompletion: UInt64 = 0
     /// Whether entries were appended in this turn that no member was sent.
