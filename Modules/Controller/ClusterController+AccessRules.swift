@@ -95,7 +95,7 @@ extension ClusterController {
     private func change(_ change: AccessRuleChange) async -> RequestFailure? {
         do throws(RequestFailure) {
             try require(FeatureLevel.accessRules, in: store.metadata)
-            try await commitForTopic(.changeAccessRules(change))
+            try await commitOrThrow(.changeAccessRules(change))
             return nil
         } catch {
             return error

@@ -24,9 +24,9 @@ extension ClusterController {
             case .decommission:
                 let broker = try known(id)
                 if store.metadata.broker(broker) != nil {
-                    try await commitForTopic(.decommissionBroker(broker))
+                    try await commitOrThrow(.decommissionBroker(broker))
                 }
-            case .recommission: try await commitForTopic(.recommissionBroker(try known(id)))
+            case .recommission: try await commitOrThrow(.recommissionBroker(try known(id)))
             }
         } catch {
             return ControllerBalanceClusterResponse(

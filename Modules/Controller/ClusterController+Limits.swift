@@ -49,7 +49,7 @@ extension ClusterController {
             }
         }
         guard !validateOnly, configs != metadata.brokerConfigs else { return }
-        try await commitForTopic(.changeBrokerConfigs(delta))
+        try await commitOrThrow(.changeBrokerConfigs(delta))
     }
 
     /// Changes settings of a group, which need not exist.
@@ -77,7 +77,7 @@ extension ClusterController {
             throw RequestFailure(.invalidConfig, refusal)
         }
         guard !validateOnly, configs != before else { return }
-        try await commitForTopic(
+        try await commitOrThrow(
             .changeGroupConfigs(GroupConfigChange(group: change.name, configs: delta))
         )
     }
@@ -92,7 +92,7 @@ extension ClusterController {
             do throws(RequestFailure) {
                 let change = try validated(alteration)
                 if !request.validateOnly {
-                    try await commitForTopic(.changeClientQuota(change))
+                    try await commitOrThrow(.changeClientQuota(change))
                 }
                 results.append(NamedResult(name: "", errorCode: 0))
             } catch {

@@ -57,7 +57,7 @@ extension ClusterController {
             // move that keeps the number of its partition chooses none.
             if brokers.count != holding.count { try await fixReplicas(of: topic, brokers.count) }
         }
-        try await commitForTopic(
+        try await commitOrThrow(
             .reassignPartition(PartitionReassignment(group: info.group, brokers: move.replicas))
         )
     }

@@ -179,7 +179,7 @@ extension ClusterController {
         let lost = info.desired.filter { $0.node != best.node }
             .filter { replica in replica.isStarted || copies.contains { $0.node == replica.node } }
             .map { ReplicaReference(group: info.group, node: $0.node) }
-        if !lost.isEmpty { try await commitForTopic(.replaceReplicas(lost)) }
+        if !lost.isEmpty { try await commitOrThrow(.replaceReplicas(lost)) }
         let known = leaderState.leaders.all.first { $0.group == info.group }?.term ?? 0
         let newest = copies.compactMap(\.state?.term).max() ?? 0
         let order = RecoverReplicaRequest(
@@ -228,7 +228,7 @@ extension ClusterController {
             brokers: try LostPartition.brokers(for: info, in: metadata),
             origin: PartitionOrigin(offset: offset, term: term)
         )
-        try await commitForTopic(.emptyPartition(emptying))
+        try await commitOrThrow(.emptyPartition(emptying))
     }
 
     /// Lets another daemon take the number of a broker that will not come back.

@@ -88,7 +88,7 @@ extension ClusterController {
             assignments: assignments,
             configs: valid.configs
         )
-        try await commitForTopic(.createTopic(creation))
+        try await commitOrThrow(.createTopic(creation))
         placing.created(assignments.count)
         return created
     }
@@ -143,8 +143,8 @@ extension ClusterController {
 
     private func drawTopicID() -> TopicID { TopicID(using: &random) }
 
-    /// Commits a command about a topic; throws the reason if the metadata refuse it.
-    func commitForTopic(_ command: MetadataCommand) async throws(RequestFailure) {
+    /// Commits a command for a request; throws if that fails, or if the metadata refuse it.
+    func commitOrThrow(_ command: MetadataCommand) async throws(RequestFailure) {
         let effects: [Effect]
         do {
             effects = try await proposer.propose(command)
@@ -242,7 +242,7 @@ extension ClusterController {
                     """
                 )
             }
-            try await commitForTopic(.deleteTopic(topic.topicID))
+            try await commitOrThrow(.deleteTopic(topic.topicID))
         } catch {
             result.errorCode = error.code.rawValue
             result.message = error.message
@@ -325,7 +325,7 @@ extension ClusterController {
             first: PartitionID(Int32(count)),
             assignments: assignments
         )
-        try await commitForTopic(.createPartitions(creation))
+        try await commitOrThrow(.createPartitions(creation))
         placing.created(added)
     }
 
@@ -474,7 +474,7 @@ extension ClusterController {
             try TopicValidation.validateLags(of: topic.name, configs, defaults: defaults)
         }
         guard !validateOnly, configs != topic.configs else { return }
-        try await commitForTopic(
+        try await commitOrThrow(
             .setTopicConfigs(TopicConfigChange(topicID: topic.topicID, configs: configs))
         )
     }

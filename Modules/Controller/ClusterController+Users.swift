@@ -12,7 +12,7 @@ extension ClusterController {
         for user in request.users {
             do throws(RequestFailure) {
                 let change = try validated(user)
-                try await commitForTopic(.changeUser(change))
+                try await commitOrThrow(.changeUser(change))
                 results.append(NamedResult(name: user.name, errorCode: 0))
             } catch {
                 results.append(
