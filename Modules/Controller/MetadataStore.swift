@@ -332,17 +332,8 @@ public final class MetadataStore: Sendable {
             guard version >= state.recentFrom, version <= state.metadata.version else {
                 return nil
             }
-            var low = 0
-            var high = state.recent.count
-            while low < high {
-                let middle = (low + high) / 2
-                if state.recent[middle].version > version {
-                    high = middle
-                } else {
-                    low = middle + 1
-                }
-            }
-            let commands = state.recent[low...]
+            let first = state.recent.firstPosition { $0.version > version }
+            let commands = state.recent[first...]
             let bytes = commands.reduce(0) { $0 + $1.command.utf8.count }
             return bytes <= Self.pageBytesMax ? Array(commands) : nil
         }

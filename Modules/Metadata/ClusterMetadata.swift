@@ -171,7 +171,7 @@ extension ClusterMetadata {
 
 extension Array {
     /// The first position whose element passes; elements that pass must come last.
-    func firstPosition(where passes: (Element) -> Bool) -> Int {
+    package func firstPosition(where passes: (Element) -> Bool) -> Int {
         var low = 0
         var high = count
         while low < high {

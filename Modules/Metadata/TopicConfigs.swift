@@ -66,13 +66,7 @@ public struct TopicConfigs: Equatable, Sendable {
     }
 
     private func position(of key: String) -> Int {
-        var low = 0
-        var high = entries.count
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].key < key { low = middle + 1 } else { high = middle }
-        }
-        return low
+        entries.firstPosition { $0.key >= key }
     }
 
     func integer(_ config: TopicConfig) -> Int64 {
