@@ -313,7 +313,8 @@ extension ClusterController {
                     isActive: view.isActive(replica.node),
                     match: view.peer(replica.node)?.match ?? 0,
                     refusal: faults.first { $0.id == replica.id && $0.cutsOff }?.trouble.what,
-                    release: knownRelease(of: replica.id)
+                    release: knownRelease(of: replica.id),
+                    settings: knownSettings(of: replica.id)
                 )
             },
             troubles: troubles + reachTroubles

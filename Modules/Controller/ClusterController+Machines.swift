@@ -14,6 +14,7 @@ struct MachineWatch {
     fileprivate var hasHangingWrites: [Int32: Bool] = [:]
     fileprivate var failsToRead: [Int32: Bool] = [:]
     fileprivate var releases: [ControllerID: String] = [:]
+    fileprivate var settings: [ControllerID: [String: String]] = [:]
     fileprivate var certificateFaults: [ControllerID: [CertificateFault]] = [:]
     /// Where the controllers' log ended at the last look, and at the one before.
     fileprivate var logEnds: (last: LogIndex, before: LogIndex) = (0, 0)
@@ -108,6 +109,7 @@ extension ClusterController {
             leaderState?.machines.hasHangingWrites[other.id.rawValue] = found?.hasHangingWrites
             leaderState?.machines.failsToRead[other.id.rawValue] = found?.failsToRead
             leaderState?.machines.releases[other.id] = found?.release
+            leaderState?.machines.settings[other.id] = found?.settings
             let machine = found.map {
                 (disk: ClusterHealth.Disk(rawValue: $0.diskState), clock: kept($0.unixMilliseconds))
             }
@@ -153,6 +155,11 @@ extension ClusterController {
     /// The release that a controller has named at the last look, if any.
     func knownRelease(of id: ControllerID) -> String? {
         id == configuration.id ? Release.version : leaderState?.machines.releases[id]
+    }
+
+    /// The settings that a controller has named at the last look, if any.
+    func knownSettings(of id: ControllerID) -> [String: String]? {
+        id == configuration.id ? configuration.commonSettings : leaderState?.machines.settings[id]
     }
 
     /// What is wrong with the certificates of all controllers.

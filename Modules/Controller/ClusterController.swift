@@ -41,6 +41,8 @@ public actor ClusterController {
         public var changeHistoryDays = 90
         /// Whether the feature level is raised as soon as every daemon knows the next one.
         public var raisesFeatureLevel = true
+        /// The settings that all controllers should share, as they are told to others; none.
+        public var commonSettings: [String: String] = [:]
         /// The certificates that this daemon uses at present; none.
         public var certificates: @Sendable () -> [CertificateReport] = { [] }
 

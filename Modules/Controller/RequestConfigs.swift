@@ -24,7 +24,8 @@ public func requestConfigs(
                 directoryID: directoryID,
                 store: store,
                 certificates: certificates,
-                clock: controller.clock
+                clock: controller.clock,
+                settings: controller.configuration.commonSettings
             )
         ),
         RequestConfig(

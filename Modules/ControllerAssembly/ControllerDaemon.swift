@@ -141,6 +141,7 @@ public final class ControllerDaemon: Sendable {
         configuration.raisesFeatureLevel = settings.autoUpgradeFeatures
         configuration.partitionsPerBrokerMax = settings.partitionsPerBrokerMax
         configuration.changeHistoryDays = settings.changeHistoryDays
+        configuration.commonSettings = settings.commonSettings
         configuration.certificates = { [common] in common.certificates.reports }
         return ClusterController(
             configuration,

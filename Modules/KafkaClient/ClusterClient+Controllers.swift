@@ -136,5 +136,8 @@ extension QuorumDescription {
         }
         controllers = voters.sorted { $0.id < $1.id } + learners.sorted { $0.id < $1.id }
         troubles = response.troubles.map { DaemonTrouble(what: $0.what, advice: $0.advice) }
+        for node in response.nodes {
+            for one in node.settings { settings[node.nodeId, default: [:]][one.name] = one.value }
+        }
     }
 }

@@ -246,6 +246,8 @@ public struct QuorumDescription: Equatable, Sendable {
     public var controllers: [ControllerDescription]
     /// What the leader finds wrong with controllers' disks and certificates, and daemons' clocks.
     public var troubles: [DaemonTrouble] = []
+    /// The settings that all controllers should share, by controller and key, as far as told.
+    public var settings: [Int32: [String: String]] = [:]
 }
 
 /// One controller.

@@ -20,4 +20,13 @@ import Testing
         #expect(said(name, [1: "orders", 2: "orders"]).isEmpty)
         #expect(said("broker.id", [1: "1", 2: "2"]).isEmpty)
     }
+
+    @Test func `controllers are compared in the keys that they tell`() {
+        var quorum = QuorumDescription(leader: 1, epoch: 1, committed: 0, controllers: [])
+        quorum.settings = [1: ["a": "1", "b": "1"], 2: ["a": "2", "b": "1"], 3: ["a": "1"]]
+        let found = Finding.differingSettings(of: quorum)
+        let expected = "The controllers differ in a: 1 on controller 1,3; 2 on controller 2."
+        #expect(found.map(\.what) == [expected])
+        #expect(found.first?.advice == "Correct the settings, and restart controllerd there.")
+    }
 }

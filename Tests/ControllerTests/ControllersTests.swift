@@ -324,14 +324,18 @@ import Testing
         #expect(store.places.last?.directoryID == directory(40))
     }
 
-    @Test func `the releases of controllers are told, as far as they name them`() async throws {
+    @Test func `releases and settings of controllers are told, if they name them`() async throws {
         let world = try await founded([1, 2, 3])
-        let condition = ControllerCondition(diskState: 0, unixMilliseconds: 0, release: "9.9.9")
+        var condition = ControllerCondition(diskState: 0, unixMilliseconds: 0, release: "9.9.9")
+        condition.settings = ["a": "1"]
         world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: condition))
         let expected: [String?] = [Release.version, "9.9.9", nil]
         try await world.settle {
             try await world.controller.describeControllers().controllers.map(\.release) == expected
         }
+        let settings: [[String: String]?] = [[:], ["a": "1"], nil]
+        let told = try await world.controller.describeControllers().controllers.map(\.settings)
+        #expect(told == settings)
     }
 
     @Test func `full disks and wrong clocks of controllers are told`() async throws {

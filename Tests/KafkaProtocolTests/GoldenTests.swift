@@ -204,7 +204,7 @@ private struct GoldenCheck {
         "DescribeClusterResponse.release", "DescribeQuorumResponse.nodes.release",
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
         "ListDelayedMessagesResponse.messages.isUnreadable",
-        "DescribeClusterResponse.authorization",
+        "DescribeClusterResponse.authorization", "DescribeQuorumResponse.nodes.settings",
     ]
 
     /// Fields that Kafka has in this version and our message has not.

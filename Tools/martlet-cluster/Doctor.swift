@@ -19,8 +19,8 @@ struct Doctor: ToolCommand {
 
             It also names consumer groups that are beyond the end of a partition, and so may skip \
             records. It warns 30 days before a daemon's certificate ends, and of settings that \
-            should be the same on all brokers and are not. None of this makes the cluster less \
-            healthy.
+            should be the same on all brokers, or on all controllers, and are not. None of this \
+            makes the cluster less healthy.
             """
     )
 
@@ -50,7 +50,8 @@ struct Doctor: ToolCommand {
             let ending = await Self.endingCertificates(report, client)
             let unknown = await client.unknownLeaders(at: report.cluster.brokers)
             let configs = await client.brokerConfigs(at: report.cluster.brokers)
-            let warnings: [Finding] = ofGroups + ending + Finding.differingSettings(configs)
+            var warnings: [Finding] = ofGroups + ending + Finding.differingSettings(configs)
+            warnings += Finding.differingSettings(of: try? report.controllers.get())
             let all = Finding.all(report) + Finding.unknownLeaders(unknown) + warnings
             report.unknownLeaders = unknown
             let away = report.brokersAway

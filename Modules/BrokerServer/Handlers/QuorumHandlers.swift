@@ -140,11 +140,14 @@ extension QuorumHandlers {
         }
         // Releases would put tags into every answer, and some clients cannot skip tags.
         let isOwnClient = request.connection.softwareName == "martlet"
+        let withSettings =
+            isOwnClient && request.access.operations(on: .cluster).contains(.describeConfigs)
         controllers.ask(DescribeControllersRequest(), for: request.requester) { result in
             switch result {
             case .failure(let refusal):
                 answer(failure(.requestTimedOut, refusal.description))
-            case .success(let quorum): answer(describe(quorum, withReleases: isOwnClient))
+            case .success(let quorum):
+                answer(describe(quorum, withReleases: isOwnClient, withSettings: withSettings))
             }
         }
     }
@@ -217,7 +220,8 @@ extension QuorumHandlers {
 
     private static func describe(
         _ quorum: DescribeControllersResponse,
-        withReleases: Bool
+        withReleases: Bool,
+        withSettings: Bool
     ) -> DescribeQuorumResponse {
         typealias Topic = DescribeQuorumResponse.TopicData
         var partition = Topic.PartitionData()
@@ -253,6 +257,7 @@ extension QuorumHandlers {
             response.nodes.removeAll { $0.nodeId == controller.node.owner }
             guard var one = node(controller) else { continue }
             if withReleases { one.release = controller.release ?? "" }
+            if withSettings { one.settings = settings(of: controller) }
             response.nodes.append(one)
         }
         response.troubles = (quorum.troubles ?? []).map { trouble in
@@ -265,6 +270,16 @@ extension QuorumHandlers {
         topic.partitions = [partition]
         response.topics = [topic]
         return response
+    }
+
+    private static func settings(
+        of controller: ControllerDescription
+    ) -> [DescribeQuorumResponse.Node.Setting] {
+        (controller.settings ?? [:]).map { name, value in
+            var setting = DescribeQuorumResponse.Node.Setting()
+            (setting.name, setting.value) = (name, value)
+            return setting
+        }
     }
 
     private static func node(_ controller: ControllerDescription) -> DescribeQuorumResponse.Node? {

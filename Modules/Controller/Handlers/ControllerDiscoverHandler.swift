@@ -10,6 +10,7 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
     let store: MetadataStore
     var certificates: @Sendable () -> [CertificateReport] = { [] }
     var clock: any ControllerClock = SystemControllerClock()
+    var settings: [String: String]?
 
     func handle(
         _ request: ControllerDiscoverRequest,
@@ -30,7 +31,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
             hasHangingWrites: store.hasHangingWrites ? true : nil,
             failsToRead: store.failsToRead ? true : nil,
             release: Release.version,
-            hearsBrokers: hearsBrokers == true ? true : nil
+            hearsBrokers: hearsBrokers == true ? true : nil,
+            settings: settings
         )
         return ControllerDiscoverResponse(
             controllerID: id,

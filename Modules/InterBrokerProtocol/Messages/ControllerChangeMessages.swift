@@ -162,6 +162,8 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
     public var refusal: String?
     /// The release that it ran a few seconds ago; nil if that is not known.
     public var release: String?
+    /// Its ``ControllerCondition/settings`` a few seconds ago; nil if they are not known.
+    public var settings: [String: String]?
 
     /// Makes a value from its fields.
     public init(
@@ -172,7 +174,8 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         isActive: Bool,
         match: LogIndex,
         refusal: String? = nil,
-        release: String? = nil
+        release: String? = nil,
+        settings: [String: String]? = nil
     ) {
         self.node = node
         self.directoryID = directoryID
@@ -182,6 +185,7 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         self.match = match
         self.refusal = refusal
         self.release = release
+        self.settings = settings
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -193,5 +197,6 @@ public struct ControllerDescription: Codable, Equatable, Sendable {
         case match
         case refusal
         case release
+        case settings
     }
 }

@@ -26,6 +26,8 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
     public var release: String?
     /// True if a broker has lately asked it who leads; otherwise nil, as from older releases.
     public var hearsBrokers: Bool?
+    /// The settings that all controllers should share, by their keys; nil from older releases.
+    public var settings: [String: String]?
 
     /// Makes a value from its fields.
     public init(
@@ -34,7 +36,8 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         hasHangingWrites: Bool? = nil,
         failsToRead: Bool? = nil,
         release: String? = nil,
-        hearsBrokers: Bool? = nil
+        hearsBrokers: Bool? = nil,
+        settings: [String: String]? = nil
     ) {
         self.diskState = diskState
         self.unixMilliseconds = unixMilliseconds
@@ -42,6 +45,7 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         self.failsToRead = failsToRead
         self.release = release
         self.hearsBrokers = hearsBrokers
+        self.settings = settings
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -51,5 +55,6 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         case failsToRead = "fails_to_read"
         case release
         case hearsBrokers = "hears_brokers"
+        case settings
     }
 }

@@ -361,6 +361,8 @@ public struct DescribeQuorumResponse: KafkaMessage {
         public var listeners: [Listener] = []
         /// `release`, in all versions.
         public var release: String = ""
+        /// `settings`, in all versions.
+        public var settings: [Setting] = []
 
         /// All fields at their defaults.
         public init() {}
@@ -378,6 +380,9 @@ public struct DescribeQuorumResponse: KafkaMessage {
                     case 10000:
                         release = try field.reader.readString(flexible: flexible)
                         try field.reader.expectEnd()
+                    case 10001:
+                        settings = try field.reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try Setting(reading: &inner, version: version) }
+                        try field.reader.expectEnd()
                     default: break
                     }
                 }
@@ -391,12 +396,18 @@ public struct DescribeQuorumResponse: KafkaMessage {
             writer.writeArray(listeners, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
             if flexible {
                 // A tag whose value is the default is not written: old clients mis-skip tags.
-                let count: UInt32 = (release == "" ? 0 : 1)
+                let count: UInt32 = (release == "" ? 0 : 1) + (settings == [] ? 0 : 1)
                 writer.writeUnsignedVarint(count)
                 if release != "" {
                     writer.writeTaggedField(10000) {
                         (body: inout KafkaWriter) in
                         body.writeString(release, flexible: flexible)
+                    }
+                }
+                if settings != [] {
+                    writer.writeTaggedField(10001) {
+                        (body: inout KafkaWriter) in
+                        body.writeArray(settings, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
                     }
                 }
             }
@@ -429,6 +440,33 @@ public struct DescribeQuorumResponse: KafkaMessage {
                 writer.writeString(name, flexible: flexible)
                 writer.writeString(host, flexible: flexible)
                 writer.writeInteger(port)
+                if flexible { writer.writeUnsignedVarint(0) }
+            }
+        }
+
+        /// One of `settings`.
+        public struct Setting: Equatable, Sendable {
+            /// `name`, in all versions.
+            public var name: String = ""
+            /// `value`, in all versions.
+            public var value: String = ""
+
+            /// All fields at their defaults.
+            public init() {}
+
+            /// Reads the fields of a version; the version must be in range.
+            public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
+                let flexible = true
+                name = try reader.readString(flexible: flexible)
+                value = try reader.readString(flexible: flexible)
+                if flexible { try reader.skipTaggedFields() }
+            }
+
+            /// Writes the fields of a version; the version must be in range.
+            public func write(to writer: inout KafkaWriter, version: Int16) {
+                let flexible = true
+                writer.writeString(name, flexible: flexible)
+                writer.writeString(value, flexible: flexible)
                 if flexible { writer.writeUnsignedVarint(0) }
             }
         }

@@ -1,6 +1,7 @@
 import InterBrokerProtocol
 import KafkaProtocol
 import Model
+import NIOCore
 import Testing
 
 @testable import BrokerServer
@@ -128,6 +129,35 @@ import Testing
         }
         let other = try await describe(client, "__cluster_metadata", version, partition: 1)
         #expect(other.errorCode == 42)
+        try await broker.stop()
+    }
+
+    @Test(arguments: ["martlet", "another"])
+    func `only our own client is told the settings of controllers`(name: String) async throws {
+        let (broker, client) = try await played { request in
+            guard request is DescribeControllersRequest else { return nil }
+            let one = ControllerDescription(
+                node: NodeID(owner: 1, incarnation: 1),
+                address: "c1:9190",
+                isVoter: true,
+                isActive: true,
+                match: 1,
+                settings: ["a": "1"]
+            )
+            return DescribeControllersResponse(
+                leaderID: 1,
+                epoch: 1,
+                committed: 1,
+                unixMilliseconds: 1_000,
+                controllers: [one]
+            )
+        }
+        var hello = ApiVersionsRequest()
+        (hello.clientSoftwareName, hello.clientSoftwareVersion) = (name, "1")
+        _ = try await client.send(TestClient.frame(.apiVersions, 3, hello)).get()
+        let answer = try await describe(client, "__cluster_metadata", 2)
+        let expected: [String] = name == "martlet" ? ["1"] : []
+        #expect(answer.nodes.first?.settings.map(\.value) == expected)
         try await broker.stop()
     }
 
