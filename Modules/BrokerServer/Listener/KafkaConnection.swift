@@ -306,7 +306,7 @@ extension KafkaConnection {
             defer { endWork(for: clientID) }
             do { try entry.handle(broker, request, &reader) } catch {
                 guard error == .tooManyItems else {
-                    return request.close(.malformed(error.explanation))
+                    return request.close(malformed: error)
                 }
                 divide(request, entry, frame)
             }

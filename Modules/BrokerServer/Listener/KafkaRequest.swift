@@ -64,6 +64,11 @@ struct KafkaRequest {
         connection.close(reason)
     }
 
+    /// Closes the connection because the body cannot be read; the log names the request.
+    func close(malformed error: KafkaCodecError) {
+        close(.malformed("\(error.explanation) (version \(version) of \(api))"))
+    }
+
     private func finish(_ response: KafkaResponse?) {
         if let response, lacksMemory(for: response) {
             close(.noMemory(api))

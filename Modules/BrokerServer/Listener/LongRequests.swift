@@ -70,7 +70,7 @@ final class LongRequests {
                 begin(long)
             case .failure(.tooManyItems):
                 request.close(.tooManyItems(request.api, limit: Self.wholeItemsMax))
-            case .failure(let error): request.close(.malformed(error.explanation))
+            case .failure(let error): request.close(malformed: error)
             }
         }
     }
@@ -220,7 +220,7 @@ final class LongRequest {
         do {
             try entry.handle(broker, part, &reader)
         } catch {
-            return closePart(.malformed(error.explanation))
+            return part.close(malformed: error)
         }
         if next < parts.count, !divider.isOneByOne { requests.begin(self) }
     }

@@ -91,6 +91,7 @@ import Testing
             (request(1, 99), "unsupported version 99 of fetch"),
             (request(3, 9), "malformed request"),
             (request(3, 1, [0x7f, 0xff, 0xff, 0xff]), "malformed request"),
+            (request(3, 1, [0, 0, 0, 1]), "(version 1 of metadata)"),
             (ByteBuffer(integer: Int32(-1)), "negative frame size -1"),
             (ByteBuffer(integer: Int32.max), "exceeds the limit"),
             (ByteBuffer(bytes: [0, 0, 0, 1, 9]), "no request header"),
