@@ -47,6 +47,8 @@ public final class ClientListener: Sendable {
     /// The most that is read from a socket at a time, in bytes.
     ///
     /// The TLS library keeps a buffer for each connection that is as large as what it was given.
+    /// It adds room for one more record and rounds up, to 64 KiB here. Reads of 16 KiB would cost
+    /// more time and save nothing: one read can complete a long record and bring a short one, too.
     var readBytesMax: Int { tls == .off ? 256 << 10 : 32 << 10 }
 
     /// Makes a new connection speak TLS, if this listener does.
