@@ -30,9 +30,21 @@ extension RaftManager {
             replica.configuration.votersOutgoing.isEmpty,
             let progress = replica.progress(of: node), progress.isActive, progress.match >= mark
         else { return false }
-        let asked = replica.repairs.asked[node]
-        let isWhole = asked.map { ticks > $0 + Self.repairTicks } ?? true
-        return isWhole && hasRoom(on: node, for: replica)
+        return !hasAskedLately(node, replica) && hasRoom(on: node, for: replica)
+    }
+
+    /// Whether a member of a group waits for others to repair it, as far as is known here.
+    ///
+    /// Another member also counts for a while after its repair, and after it has declined to lead.
+    public func needsRepair(_ node: NodeID, _ replica: Replica) -> Bool {
+        eventLoop.preconditionInEventLoop()
+        guard node == replica.nodeID else { return hasAskedLately(node, replica) }
+        return replica.isDamaged || replica.isBaseDamaged
+            || ticks < replica.repairs.expectsMoreUntil
+    }
+
+    private func hasAskedLately(_ node: NodeID, _ replica: Replica) -> Bool {
+        replica.repairs.asked[node].map { ticks <= $0 + Self.repairTicks } ?? false
     }
 
     /// Whether commits take clearly longer than usual here; false unless

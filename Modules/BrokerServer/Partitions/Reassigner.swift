@@ -108,7 +108,8 @@ final class Reassigner {
             mark: work.mark,
             progress: { replica.progress(of: $0) },
             isAt: { [shard] in shard.shared.metadata.isAt($0) },
-            hasRoom: { replica.hasRoom(on: $0) }
+            hasRoom: { replica.hasRoom(on: $0) },
+            needsRepair: { [shard] in shard.manager.needsRepair($0, replica) }
         )
         if work.members != view.members {
             work.members = view.members
@@ -128,7 +129,7 @@ final class Reassigner {
         work.logged = step
         guard !work.isChanging else { return }
         switch step {
-        case .waitForMetadata, .wait, .finished: break
+        case .waitForMetadata, .waitForRepair, .wait, .finished: break
         case .accept(let version):
             work.isChanging = true
             propose(.accepting(version, by: replica.nodeID), replica)

@@ -25,6 +25,8 @@ struct ReassigningGroup {
     var isAt: (ReplicaInfo) -> Bool
     /// Whether a member's disk has room for clients' records.
     var hasRoom: (NodeID) -> Bool
+    /// Whether a member waits for others to give it back what is damaged.
+    var needsRepair: (NodeID) -> Bool
 
     /// What the next change of members depends on.
     var membership: MembershipView {
@@ -58,6 +60,8 @@ enum FillingPlace: Equatable {
 enum ReassignmentStep: Equatable {
     /// Nothing: the group has accepted a newer target than this broker's metadata hold.
     case waitForMetadata
+    /// Nothing: only replicas that are to leave are whole.
+    case waitForRepair
     /// Nothing, until something changes.
     case wait(MembershipDelay)
     /// Let the group accept the target, by its version; again when it has removed replicas.
@@ -101,6 +105,7 @@ extension ReassignmentStep {
         if group.accepted < reassignment.version || (hasRemoved(info, group) && !group.isSettled) {
             return .accept(reassignment.version)
         }
+        if dropsLastWholeCopy(reassignment.target, group) { return .waitForRepair }
         let target = membershipTarget(info, reassignment.target, group)
         switch MembershipStep.next(towards: target, in: group.membership) {
         case .wait(let delay): return .wait(delay)
@@ -108,6 +113,15 @@ extension ReassignmentStep {
         case .transfer(let node): return .transfer(node)
         case nil: return group.isSettled ? .finished : .accept(reassignment.version)
         }
+    }
+
+    /// Whether all replicas that stay are damaged, and one that is to leave could repair them.
+    ///
+    /// A replica that joins is filled with whole records, so nothing waits while there is one.
+    private static func dropsLastWholeCopy(_ target: [NodeID], _ group: ReassigningGroup) -> Bool {
+        let voters = group.members.voters
+        return target.allSatisfy { voters.contains($0) && group.needsRepair($0) }
+            && voters.contains { group.membership.isActive($0) && !group.needsRepair($0) }
     }
 
     /// What is to change: all replicas in one change.

@@ -33,7 +33,8 @@ private struct Case {
                 (behind.contains(node) ? 99 : 100, !inactive.contains(node))
             },
             isAt: { !inactive.contains($0.node) },
-            hasRoom: { _ in true }
+            hasRoom: { _ in true },
+            needsRepair: { _ in false }
         )
     }
 
@@ -89,6 +90,28 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         #expect(one.step == .finished && one.isNews)
         one.info.reassignment = nil
         #expect(one.step == nil && !one.isNews)
+    }
+
+    @Test func `the last whole copies stay until another one is repaired`() throws {
+        for own in [n1, n2] {
+            var one = try Case(own: own, voters: [n1, n2, n3], target: [n2])
+            let usual = one.step
+            one.view.needsRepair = { $0 == n2 }
+            #expect(one.step == .waitForRepair && !one.isNews)
+            // Nobody could help.
+            one.view.needsRepair = { _ in true }
+            #expect(one.step == usual)
+        }
+        // A whole copy stays, one is filled, or the whole one is away.
+        for var one in [
+            try Case(own: n1, voters: [n1, n2, n3], target: [n1, n2]),
+            try Case(own: n1, voters: [n1, n2], target: [n2, n4]),
+            try Case(own: n2, voters: [n1, n2, n3], target: [n2, n3], inactive: [n1]),
+        ] {
+            let usual = one.step
+            one.view.needsRepair = { $0 != n1 }
+            #expect(one.step == usual)
+        }
     }
 
     @Test func `the group accepts a target before anything moves, and never an older one`() throws {
