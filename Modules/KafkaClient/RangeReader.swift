@@ -11,24 +11,29 @@ extension ClusterClient {
     ///   - isCommittedOnly: whether to leave out what transactions have not committed. One that is
     ///     open is waited for.
     ///   - topicIDs: as ``ConsumerOptions/topicIDs``.
+    ///   - stopsAtDamage: whether damaged records end all reading, not only that of their
+    ///     partition.
     ///   - handler: takes each batch, in the order of its partition; called on the client's event
     ///     loop, which it may block. The last batch may reach beyond the end.
+    /// - Returns: the partitions that were read only up to damaged records.
     /// - Throws: what the handler throws; ``KafkaClientError`` when a partition cannot be read, or
     ///   when nothing comes for as long as an operation may take.
+    @discardableResult
     public func read(
         _ ranges: [PartitionName: Range<Int64>],
         isCommittedOnly: Bool = false,
         topicIDs: [String: UniqueID] = [:],
+        stopsAtDamage: Bool = true,
         _ handler: @escaping @Sendable (FetchedBatch) throws -> Void
-    ) async throws {
+    ) async throws -> [PartitionName] {
         let open = ranges.filter { !$0.value.isEmpty }
-        guard !open.isEmpty else { return }
+        guard !open.isEmpty else { return [] }
         var options = ConsumerOptions()
         options.isCommittedOnly = isCommittedOnly
         options.topicIDs = topicIDs
         // The consumer needs to know who leads.
         _ = try await describe(topics: Set(open.keys.map(\.topic)).sorted())
-        let reading = RangeReading(open.mapValues(\.upperBound), handler)
+        let reading = RangeReading(open.mapValues(\.upperBound), stopsAtDamage, handler)
         let starts = open.map { ($0.key, $0.value.lowerBound) }
         let consumer = await Consumer(self, from: starts, options: options) { reading.take($0) }
         let patience = Duration.nanoseconds(self.options.deadline.nanoseconds)
@@ -51,6 +56,7 @@ extension ClusterClient {
         }
         await consumer.stop()
         if let failure = reading.failure { throw failure }
+        return reading.damaged
     }
 }
 
@@ -59,22 +65,27 @@ private final class RangeReading: Sendable {
     private struct State {
         var ends: [PartitionName: Int64]
         var batchCount = 0
+        var damaged: [PartitionName] = []
         var failure: (any Error)?
     }
 
     private let state: Mutex<State>
+    private let stopsAtDamage: Bool
     private let handler: @Sendable (FetchedBatch) throws -> Void
 
     init(
         _ ends: [PartitionName: Int64],
+        _ stopsAtDamage: Bool,
         _ handler: @escaping @Sendable (FetchedBatch) throws -> Void
     ) {
         state = Mutex(State(ends: ends))
+        self.stopsAtDamage = stopsAtDamage
         self.handler = handler
     }
 
     var isDone: Bool { state.withLock { $0.ends.isEmpty || $0.failure != nil } }
     var batchCount: Int { state.withLock { $0.batchCount } }
+    var damaged: [PartitionName] { state.withLock { $0.damaged } }
     var failure: (any Error)? { state.withLock { $0.failure } }
 
     /// Called on one event loop only, so that batches are handled in order.
@@ -96,6 +107,16 @@ private final class RangeReading: Sendable {
                 }
             } catch {
                 fail(error)
+            }
+        case .failed(let partition, .refused(.corruptMessage, _)):
+            guard state.withLock({ $0.ends[partition] != nil }) else { return }
+            if stopsAtDamage {
+                let message = "\(partition) has damaged records"
+                return fail(KafkaClientError.refused(.corruptMessage, message: message))
+            }
+            state.withLock {
+                $0.damaged.append(partition)
+                $0.ends[partition] = nil
             }
         case .failed(let partition, let error):
             if state.withLock({ $0.ends[partition] != nil }) { fail(error) }

@@ -18,7 +18,7 @@ final class BackupRun: Sendable {
         var ids: [String: UniqueID] = [:]
         /// What groups had committed when this run began.
         var commits: Result<GroupCommits, KafkaClientError> = .success(GroupCommits())
-        /// How many partitions this run leaves out.
+        /// How many partitions this run leaves out, as a whole or from damaged records on.
         var missedCount = 0
         var bytes = 0
     }
@@ -268,9 +268,17 @@ final class BackupRun: Sendable {
             }
             let wanted = try await remaining(of: ranges)
             do {
-                try await client.read(wanted, isCommittedOnly: true, topicIDs: ids) { [self] in
-                    try take($0)
+                let damaged = try await client.read(
+                    wanted,
+                    isCommittedOnly: true,
+                    topicIDs: ids,
+                    stopsAtDamage: false
+                ) { [self] in try take($0) }
+                for name in damaged {
+                    ranges[name] = nil
+                    Terminal.say("martlet backup: \(name) is copied only up to damaged records")
                 }
+                state.withLock { $0.missedCount += damaged.count }
             } catch {
                 // The files written so far are valid, unless the disk has failed.
                 if error is KafkaClientError { try endFiles(wholeUpTo: [:]) }
