@@ -197,11 +197,11 @@ extension BackupManifest {
         time = now
     }
 
-    /// Notes that this run has copied some topics, except the partitions that it has left out.
+    /// Notes that this run has copied some topics, except the partitions that still lack records.
     public mutating func noteCopied(_ names: Set<String>) {
         for topic in topics.indices where names.contains(topics[topic].name) {
-            for place in topics[topic].partitions.indices
-            where topics[topic].partitions[place].missedSince == nil {
+            for (place, partition) in topics[topic].partitions.enumerated()
+            where partition.missedSince == nil && partition.isComplete {
                 topics[topic].partitions[place].copiedAt = time
             }
         }

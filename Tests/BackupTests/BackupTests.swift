@@ -100,6 +100,11 @@ import Testing
         manifest.beginRun(at: late - 1)
         manifest.noteCopied(["other"])
         #expect(manifest.mayMissTombstones(of: "orders", settings: settings, now: late))
+        // It has stopped at a damaged record.
+        manifest.topics[0].partitions[0].end += 1
+        manifest.noteCopied(["orders"])
+        #expect(manifest.mayMissTombstones(of: "orders", settings: settings, now: late))
+        manifest.topics[0].partitions[0].end -= 1
         manifest.noteCopied(["orders"])
         #expect(!manifest.mayMissTombstones(of: "orders", settings: settings, now: late))
     }
