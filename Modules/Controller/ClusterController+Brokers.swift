@@ -295,8 +295,12 @@ extension ClusterController {
             var leader = report
             if let lagging = report.lagging {
                 // It goes to all brokers, so it must not be longer than the list of replicas.
-                let nodes = info.replicas.map(\.node).filter { lagging.nodes.contains($0) }
-                leader.lagging = LaggingCopies(revision: lagging.revision, nodes: nodes)
+                let known = info.replicas.map(\.node)
+                leader.lagging = LaggingCopies(
+                    revision: lagging.revision,
+                    nodes: known.filter { lagging.nodes.contains($0) },
+                    voters: lagging.voters.map { voters in known.filter { voters.contains($0) } }
+                )
             }
             if leaderState?.leaders.take(leader) == true {
                 leaderState?.pushes.leaderChanged(report.group)

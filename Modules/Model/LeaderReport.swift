@@ -6,7 +6,7 @@ public struct LeaderReport: Codable, Equatable, Sendable {
     public var term: Term
     /// The replica that leads.
     public var node: NodeID
-    /// The copies that are behind; nil if the leader has never found one.
+    /// The copies that are behind, and who votes; nil if the leader never had to tell either.
     public var lagging: LaggingCopies?
 
     /// Makes a value from its fields.
@@ -34,12 +34,17 @@ public struct LeaderReport: Codable, Equatable, Sendable {
 public struct LaggingCopies: Codable, Equatable, Sendable {
     /// Rises with each change, from 1 on: of two reports in one term, the higher one counts.
     public var revision: UInt64
-    /// The voters; empty once all have caught up.
+    /// The voters that lag; empty once all have caught up.
     public var nodes: [NodeID]
+    /// All voters, while a move has made them differ from those that the metadata presume.
+    ///
+    /// Releases up to 0.10.22 neither send this nor pass it on.
+    public var voters: [NodeID]?
 
     /// Makes a value from its fields.
-    public init(revision: UInt64, nodes: [NodeID]) {
+    public init(revision: UInt64, nodes: [NodeID], voters: [NodeID]? = nil) {
         self.revision = revision
         self.nodes = nodes
+        self.voters = voters
     }
 }

@@ -43,7 +43,11 @@ package enum Samples {
         group: 1001,
         term: 3,
         node: node,
-        lagging: LaggingCopies(revision: 1, nodes: [NodeID(owner: 3, incarnation: 1)])
+        lagging: LaggingCopies(
+            revision: 1,
+            nodes: [NodeID(owner: 3, incarnation: 1)],
+            voters: [node]
+        )
     )
     package static let command = VersionedCommand(version: 9, command: #"{"a":1}"#)
     package static let further = FurtherDirectory(

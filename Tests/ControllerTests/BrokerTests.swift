@@ -177,6 +177,7 @@ import Testing
         let changes = [
             LaggingCopies(revision: 1, nodes: [NodeID(owner: 3, incarnation: 1)]),
             LaggingCopies(revision: 2, nodes: []),
+            LaggingCopies(revision: 3, nodes: [], voters: [node]),
         ]
         for lagging in changes {
             let report = LeaderReport(group: 1001, term: 7, node: node, lagging: lagging)

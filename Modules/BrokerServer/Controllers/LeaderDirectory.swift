@@ -63,7 +63,7 @@ struct LeaderDirectory {
         guard let leader = leader(of: partition.group) ?? metadata.leader(of: partition.group)
         else {
             return epoch > partition.origin?.term.leaderEpoch ?? 0
-                && partition.canHaveLeader(isLive: { metadata.isAt($0) })
+                && metadata.canHaveLeader(partition)
         }
         return epoch > leader.term.leaderEpoch
     }

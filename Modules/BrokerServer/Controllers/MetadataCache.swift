@@ -273,22 +273,36 @@ extension MetadataCache {
         leaders.leader(of: group)?.lagging?.nodes ?? []
     }
 
+    /// The replicas that vote; during a move their leader knows that better than the metadata.
+    private func voters(of partition: PartitionInfo) -> [ReplicaInfo] {
+        guard partition.reassignment != nil,
+            let reported = leaders.leader(of: partition.group)?.lagging?.voters
+        else { return partition.presumedVoters }
+        return partition.replicas.filter { reported.contains($0.node) }
+    }
+
+    /// Whether a majority of a partition's voters is online.
+    func canHaveLeader(_ partition: PartitionInfo) -> Bool {
+        let voters = voters(of: partition)
+        return voters.count { isAt($0) } > voters.count / 2
+    }
+
     /// The voters that are online, and that their leader has not reported as lagging.
     ///
     /// - Parameter leader: who leads now. The report may still be that of a former leader.
     func inSyncNodes(of partition: PartitionInfo, leader: NodeID?) -> [NodeID] {
         let lagging = laggingNodes(of: partition.group)
-        return partition.presumedVoters
+        return voters(of: partition)
             .filter { isAt($0) && ($0.node == leader || !lagging.contains($0.node)) }.map(\.node)
     }
 
     /// Who leads a group, as its leader has told the controllers.
     ///
-    /// Nil if a majority of the group's replicas is away: their leader has lost its leadership, and
+    /// Nil if a majority of the group's voters is away: their leader has lost its leadership, and
     /// nobody reports that.
     func leader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
         guard let leader = leaders.leader(of: group),
-            let info = partition(of: group), info.canHaveLeader(isLive: { isAt($0) })
+            let info = partition(of: group), canHaveLeader(info)
         else { return nil }
         // The last leader of copies that were all lost.
         if let origin = info.origin, leader.term <= origin.term { return nil }

@@ -1,3 +1,4 @@
+import Metadata
 import Model
 import Raft
 import RaftHost
@@ -23,8 +24,15 @@ struct RecentCommits {
     /// The revision never falls, not even with a change of the leadership.
     fileprivate mutating func note(lagging nodes: [NodeID]) {
         guard nodes != (lagging?.nodes ?? []) else { return }
-        lagging = LaggingCopies(revision: (lagging?.revision ?? 0) + 1, nodes: nodes)
+        lagging = LaggingCopies(revision: nextRevision, nodes: nodes, voters: lagging?.voters)
     }
+
+    fileprivate mutating func note(voters: [NodeID]?) {
+        guard voters != lagging?.voters else { return }
+        lagging = LaggingCopies(revision: nextRevision, nodes: lagging?.nodes ?? [], voters: voters)
+    }
+
+    private var nextRevision: UInt64 { (lagging?.revision ?? 0) + 1 }
 }
 
 extension Partition {
@@ -59,6 +67,17 @@ extension Partition {
         note(lagging: votersBehind(replica).filter { !keepsUp($0, replica) }, replica)
         // Writes do not go on waiting for a copy that has dropped out.
         replica.answerCopied(inSync: inSyncCount(replica))
+    }
+
+    /// Notes who votes, if the metadata presume others during a move; every second.
+    func noteVoters(_ info: PartitionInfo?) {
+        guard isConfirmedLeader, let replica else { return }
+        guard let info, info.reassignment != nil else { return recentCommits.note(voters: nil) }
+        // A joint configuration has two majorities, and lasts only a moment.
+        guard replica.configuration.votersOutgoing.isEmpty else { return }
+        let voters = replica.configuration.voters.sorted()
+        let arePresumed = voters == info.presumedVoters.map(\.node).sorted()
+        recentCommits.note(voters: arePresumed ? nil : voters)
     }
 
     /// The other voters that are not known to have all committed entries.

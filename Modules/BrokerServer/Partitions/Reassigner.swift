@@ -57,6 +57,9 @@ final class Reassigner {
     /// How many groups that are led here are on their way.
     var count: Int { works.count }
 
+    /// Whether a group is one of them.
+    func moves(_ group: RaftGroupID) -> Bool { works[group] != nil }
+
     /// Looks at a group at the end of this turn: its members, its leader or its target changed.
     ///
     /// Not at once, since changes are told from inside of what changes.

@@ -168,7 +168,11 @@ final class Shard {
         lookAtWriters()
         // Without controllers no leader moves: the list of replicas may have changed.
         if isLed { returnLeaders(ticks) }
-        reportLag { $0.noteLaggingCopies() }
+        reportLag { partition in
+            partition.noteLaggingCopies()
+            let group = partition.identity.group
+            partition.noteVoters(reassigner.moves(group) ? info(of: group) : nil)
+        }
         guard ticks % 100 == 0 else { return }
         partitionsGauge.set(table.count)
         reassigningGauge.set(reassigner.count)
@@ -373,6 +377,7 @@ extension Shard {
         announce(partition.identity.group)
         reassigner.look(at: partition.identity.group)
         guard partition.isConfirmedLeader else { return }
+        partition.noteVoters(info(of: partition.identity.group))
         reports.add([report(of: partition)])
     }
 

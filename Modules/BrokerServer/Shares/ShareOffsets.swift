@@ -101,7 +101,7 @@ final class ShareOffsets {
             // No election can help, and a view of the whole cluster would time out for this one.
             let metadata = broker.metadata
             if question.action == .describe, let info = metadata.partition(of: question.group),
-                !info.canHaveLeader(isLive: { metadata.isAt($0) })
+                !metadata.canHaveLeader(info)
             {
                 return completion(ShareOffsetAnswer(.leaderNotAvailable))
             }
