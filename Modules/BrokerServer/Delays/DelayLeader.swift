@@ -1,3 +1,4 @@
+import DequeModule
 import KafkaProtocol
 import Metadata
 import Model
@@ -21,6 +22,10 @@ final class DelayLeader {
     private lazy var deliveries = DueMessageWriter(.delayed, self)
     private lazy var letters = DueMessageWriter(.dead, self)
     private lazy var checks = HalfChecks(self)
+    /// How many decisions this leader has proposed that are not answered yet.
+    private var decisionsUnderWay = 0
+    /// How many messages the entries have decided that were applied meanwhile, in their order.
+    private var decided: Deque<(entry: LogIndex, count: Int)> = []
     private var isMoving = false
     /// The move must still write at least this many bytes before the oldest segment can go.
     private var bytesToMove = 0
@@ -58,14 +63,16 @@ final class DelayLeader {
         letters.end()
     }
 
-    /// Acts on what committed notes have brought about.
-    func take(_ changes: [HeldMessages.Change]) {
+    /// Acts on what a committed entry has brought about.
+    func take(_ changes: [HeldMessages.Change], of entry: LogIndex) {
         for change in changes {
             switch change {
             case .ready(let message): expect(message)
             case .prepared(let name): checks.expect(name)
             case .decided(let name, _, count: 0): service.decidedNothing(name, in: partition)
-            case .decided(_, let outcome, let count): service.metrics.decided(outcome, count)
+            case .decided(_, let outcome, let count):
+                service.metrics.decided(outcome, count)
+                if decisionsUnderWay > 0 { decided.append((entry, count)) }
             }
         }
         deliveries.plan()
@@ -110,7 +117,7 @@ extension DelayLeader {
         }
     }
 
-    /// Decides half messages; the completion hears how many there were of these names.
+    /// Decides half messages; the completion hears how many of them were still undecided.
     func decide(
         _ wanted: [String],
         _ outcome: HalfOutcome,
@@ -118,8 +125,25 @@ extension DelayLeader {
     ) {
         let names = Set(wanted).filter { held.halves[$0] != nil }.sortedByBytes()
         guard !names.isEmpty else { return completion(.none, 0) }
-        let count = names.reduce(0) { $0 + (held.halves[$1]?.ids.count ?? 0) }
-        partition.propose(names.map { .decide(name: $0, outcome) }) { completion($0, count) }
+        propose(decisions: names.map { .decide(name: $0, outcome) }, completion: completion)
+    }
+
+    /// Writes decisions; the completion hears how many messages they have decided.
+    ///
+    /// That is known only after the commit: another decision may be ahead of them in the log.
+    func propose(decisions: [DelayNote.Step], completion: @escaping (KafkaError, Int) -> Void) {
+        decisionsUnderWay += 1
+        partition.proposeNote(decisions) { [weak self] error, entry in
+            guard let self else { return completion(.notLeaderOrFollower, 0) }
+            var count = 0
+            while let entry, let first = decided.first, first.entry <= entry {
+                if first.entry == entry { count += first.count }
+                decided.removeFirst()
+            }
+            decisionsUnderWay -= 1
+            if decisionsUnderWay == 0 { decided = [] }
+            completion(error, count)
+        }
     }
 }
 

@@ -159,10 +159,10 @@ final class HalfChecks {
         }
         let partition = leader.partition
         let step = DelayNote.Step.decide(name: one.name, outcome, last: one.last)
-        partition.propose([step]) { [weak self, service] error in
+        leader.propose(decisions: [step]) { [weak self, service] _, count in
             // Also without an error: those that were asked about may have been cancelled.
             if let self, isUndecided(one) { waitAgain(one) }
-            guard error == .none else { return }
+            guard count > 0 else { return }
             service.tellOfDecision(outcome, of: one.name, in: partition, because: cause)
         }
     }

@@ -93,10 +93,24 @@ extension Partition {
         _ bytes: [UInt8] = [],
         completion: @escaping (KafkaError) -> Void
     ) {
-        guard let replica else { return completion(.notLeaderOrFollower) }
-        guard replica.takesOwnRecords else { return completion(.kafkaStorageError) }
+        proposeNote(steps, bytes) { error, _ in completion(error) }
+    }
+
+    /// The same; the completion also hears the note's entry, if it is committed.
+    func proposeNote(
+        _ steps: [DelayNote.Step],
+        _ bytes: [UInt8] = [],
+        completion: @escaping (KafkaError, LogIndex?) -> Void
+    ) {
+        guard let replica else { return completion(.notLeaderOrFollower, nil) }
+        guard replica.takesOwnRecords else { return completion(.kafkaStorageError, nil) }
         let note = DelayNote(time: produces.shard.delays.now(), steps: steps)
-        replica.propose(.note(note.head() + bytes)) { completion($0.kafkaError) }
+        replica.propose(.note(note.head() + bytes)) { outcome in
+            guard case .done(_, let entry, _) = outcome else {
+                return completion(outcome.kafkaError, nil)
+            }
+            completion(.none, entry)
+        }
     }
 
     /// Appends messages that are due as a batch, and removes them from those that are held: both,

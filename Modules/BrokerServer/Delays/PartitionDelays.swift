@@ -30,26 +30,33 @@ final class PartitionDelays {
 
     /// Takes a committed note.
     func take(_ note: DelayNote, headBytes: Int, _ row: EntryRow) {
-        change { $0.take(note, headBytes: headBytes, at: row.index, term: row.term, $1) }
+        change(by: row.index) {
+            $0.take(note, headBytes: headBytes, at: row.index, term: row.term, $1)
+        }
     }
 
     /// Takes a committed batch.
     func takeBatch(_ row: EntryRow, checksum: @autoclosure () -> UInt32?) {
         guard held.awaitsBatch, let checksum = checksum() else { return }
-        change { $0.takeBatch(checksum: checksum, at: row.index, term: row.term, $1) }
+        change(by: row.index) {
+            $0.takeBatch(checksum: checksum, at: row.index, term: row.term, $1)
+        }
     }
 
     /// Goes on from a saved state.
-    func restore(_ saved: HeldMessages) { change { held, _ in held = saved } }
+    func restore(_ saved: HeldMessages) { change(by: nil) { held, _ in held = saved } }
 
-    private func change(_ body: (inout HeldMessages, (HeldMessages.Change) -> Void) -> Void) {
+    private func change(
+        by entry: LogIndex?,
+        _ body: (inout HeldMessages, (HeldMessages.Change) -> Void) -> Void
+    ) {
         var changes: [HeldMessages.Change] = []
         let isLed = leader != nil
         body(&held) { if isLed { changes.append($0) } }
         service.count(held.weight - counted)
         counted = held.weight
         if counted > 0 { hasHeld = true }
-        if !changes.isEmpty { leader?.take(changes) }
+        if let entry, !changes.isEmpty { leader?.take(changes, of: entry) }
     }
 
     /// Begins or ends the work of a leader.

@@ -355,7 +355,8 @@ import Testing
             asked.answers.withLock { $0[0] }(.rollback)
             if !joins { $0.shard.table.partition("t", 0)?.propose(steps, bytes) { _ in } }
         }
-        while !broker.log.texts.contains(where: { $0.contains("x of t-0 is rolled back") }) {
+        let words = joins ? "x of t-0 is rolled back" : "has no half message x to decide"
+        while !broker.log.texts.contains(where: { $0.contains(words) }) {
             try await Task.sleep(for: .milliseconds(5))
         }
         #expect(try await list(client).preparedCount == 1)
