@@ -119,7 +119,7 @@ public final class Partition {
     var trim: PendingTrim?
     private let producersMax: Int
     var recentRejections = RecentRejections()
-    /// When the last leader went, while no other is known to lead.
+    /// When the last leader went; nil once another one is known to lead.
     private var leaderlessSince: NIODeadline?
     /// When the broker began to serve, while this replica has heard of no leader since its start.
     var unledSince: NIODeadline?

@@ -69,12 +69,7 @@ struct PartitionTable {
 
     /// Where a group stands in `all`, or would stand.
     private func place(of group: RaftGroupID) -> Int {
-        var (low, high) = (0, all.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if all[middle].identity.group < group { low = middle + 1 } else { high = middle }
-        }
-        return low
+        all.partitioningIndex { $0.identity.group >= group }
     }
 
     /// Takes a partition in.

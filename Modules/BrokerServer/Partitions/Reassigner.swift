@@ -13,7 +13,7 @@ import RaftLog
 /// - Thread: the event loop of its shard.
 final class Reassigner {
     private struct Work {
-        /// The log's end at the last look of `tick` but a few.
+        /// The log's end at most a second ago.
         var mark: LogIndex
         /// Whether a change is proposed and not answered.
         var isChanging = false
@@ -26,7 +26,7 @@ final class Reassigner {
         var mayTransfer: UInt64 = 0
         /// The last report, and the tick before which the same one is not sent again.
         var reported: (report: MembersReport, until: UInt64)?
-        /// What the log was told last.
+        /// The step that the journal was told of last.
         var logged: ReassignmentStep?
     }
 

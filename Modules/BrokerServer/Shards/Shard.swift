@@ -355,7 +355,7 @@ extension Shard {
         if mayTrimLogs { partition.endSegment(now: unixMilliseconds) }
     }
 
-    /// The log would exceed its size limit even without its oldest segment.
+    /// The log would reach its size limit even without its oldest segment.
     func logIsTooLong(of partition: Partition) {
         if mayTrimLogs, let time = retentionTime { partition.tend(now: time) }
     }
