@@ -326,16 +326,8 @@ extension BatchCleaner {
         guard header.attributes.contains(.transactional), let ranges = aborted[header.producerID]
         else { return false }
         // The last one that begins before the batch.
-        var (low, high) = (0, ranges.count)
-        while low < high {
-            let middle = low + (high - low) / 2
-            if ranges[middle].lowerBound <= header.baseOffset {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low > 0 && ranges[low - 1].contains(header.baseOffset)
+        let later = ranges.firstPosition { $0.lowerBound > header.baseOffset }
+        return later > 0 && ranges[later - 1].contains(header.baseOffset)
     }
 
     /// What is left of a marker.

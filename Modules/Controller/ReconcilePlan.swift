@@ -292,12 +292,7 @@ struct ReconcilePlan: Equatable {
 extension [ReplicaReference] {
     /// Whether a sorted list contains a reference.
     fileprivate func holds(_ reference: ReplicaReference) -> Bool {
-        var low = 0
-        var high = count
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle] < reference { low = middle + 1 } else { high = middle }
-        }
-        return low < count && self[low] == reference
+        let position = firstPosition { $0 >= reference }
+        return position < count && self[position] == reference
     }
 }

@@ -1,3 +1,5 @@
+import Model
+
 /// Which offset a record has in a copy of its partition.
 ///
 /// The copy begins elsewhere when the source had lost its oldest records, and falls behind at each
@@ -51,12 +53,7 @@ public struct OffsetMap: Equatable, Sendable {
     public func translate(_ offset: Int64) -> Int64? {
         guard let first = stretches.first else { return nil }
         guard offset > first.source else { return first.target }
-        var (low, high) = (0, stretches.count)
-        while high - low > 1 {
-            let middle = (low + high) / 2
-            if stretches[middle].source <= offset { low = middle } else { high = middle }
-        }
-        let found = stretches[low]
+        let found = stretches[stretches.firstPosition { $0.source > offset } - 1]
         return found.target + min(offset - found.source, found.count)
     }
 

@@ -169,19 +169,6 @@ extension ClusterMetadata {
     }
 }
 
-extension Array {
-    /// The first position whose element passes; elements that pass must come last.
-    package func firstPosition(where passes: (Element) -> Bool) -> Int {
-        var low = 0
-        var high = count
-        while low < high {
-            let middle = (low + high) / 2
-            if passes(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
-    }
-}
-
 // MARK: JSON
 
 extension ClusterMetadata: Codable {

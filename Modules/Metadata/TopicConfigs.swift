@@ -1,3 +1,5 @@
+import Model
+
 /// One setting of a topic.
 public struct ConfigEntry: Codable, Equatable, Sendable {
     /// The key, as Kafka names it.

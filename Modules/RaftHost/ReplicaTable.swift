@@ -60,12 +60,7 @@ struct ReplicaTable {
     }
 
     private func firstPlace(notBelow group: RaftGroupID) -> Int {
-        var (low, high) = (0, groups.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if groups[middle] < group { low = middle + 1 } else { high = middle }
-        }
-        return low
+        groups.firstPosition { $0 >= group }
     }
 }
 

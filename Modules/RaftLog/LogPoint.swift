@@ -98,11 +98,7 @@ struct TermRuns: Equatable, Sendable {
 
     /// The term of an entry at or after the first run's beginning.
     func term(at index: LogIndex) -> Term? {
-        var (low, high) = (0, runs.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if runs[middle].firstIndex <= index { low = middle + 1 } else { high = middle }
-        }
-        return low == 0 ? nil : runs[low - 1].term
+        let later = runs.firstPosition { $0.firstIndex > index }
+        return later == 0 ? nil : runs[later - 1].term
     }
 }

@@ -14,7 +14,7 @@ extension ClassicGroup {
             let isWhole = member.metadata(for: protocolName).withUnsafeBufferPointer { bytes in
                 forEachTopic(inSubscription: bytes) { range in
                     let name = bytes[range]
-                    let place = wanted.partitioningIndex { !$0.lexicographicallyPrecedes(name) }
+                    let place = wanted.firstPosition { !$0.lexicographicallyPrecedes(name) }
                     guard place < wanted.count, wanted[place].elementsEqual(name) else { return }
                     isRead[place] = true
                 }

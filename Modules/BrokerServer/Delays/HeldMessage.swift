@@ -129,14 +129,14 @@ struct HeldPages: Sendable {
     }
 
     private func firstPage(reaching id: UInt64) -> Int {
-        pages.partitioningIndex { $0.messages[$0.messages.count - 1].id >= id }
+        pages.firstPosition { $0.messages[$0.messages.count - 1].id >= id }
     }
 
     private func find(_ id: UInt64) -> (page: Int, place: Int)? {
         let page = firstPage(reaching: id)
         guard page < pages.count else { return nil }
         let messages = pages[page].messages
-        let place = messages.partitioningIndex { $0.id >= id }
+        let place = messages.firstPosition { $0.id >= id }
         return messages[place].id == id ? (page, place) : nil
     }
 }

@@ -207,7 +207,7 @@ struct FetchItem: Sendable {
         }
         aborted.removeAll { transaction in
             let offsets = written[transaction.producerID] ?? []
-            let first = offsets.partitioningIndex { $0 >= transaction.firstOffset }
+            let first = offsets.firstPosition { $0 >= transaction.firstOffset }
             return first == offsets.count || offsets[first] > transaction.lastOffset
         }
     }

@@ -69,7 +69,7 @@ struct PartitionTable {
 
     /// Where a group stands in `all`, or would stand.
     private func place(of group: RaftGroupID) -> Int {
-        all.partitioningIndex { $0.identity.group >= group }
+        all.firstPosition { $0.identity.group >= group }
     }
 
     /// Takes a partition in.

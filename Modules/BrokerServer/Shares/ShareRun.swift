@@ -1,3 +1,5 @@
+import Model
+
 /// Why the last delivery of a record came to nothing.
 enum ShareFailure: UInt8, Sendable {
     /// There was no delivery yet.
@@ -155,6 +157,6 @@ struct ShareDeliveries: Equatable, Sendable {
 
     /// The place of the first run that ends at or after an offset.
     private func place(of offset: Int64) -> Int {
-        runs.partitioningIndex { $0.last >= offset }
+        runs.firstPosition { $0.last >= offset }
     }
 }

@@ -22,7 +22,7 @@ struct AbortsOfUsers {
         guard !offsets.isEmpty else { return }
         let start = history.aborted.first?.lastOffset ?? Offset(.max)
         for user in Array(offsets.keys) {
-            let gone = offsets[user]?.partitioningIndex { $0 >= start } ?? 0
+            let gone = offsets[user]?.firstPosition { $0 >= start } ?? 0
             offsets[user]?.removeFirst(gone)
             if count(of: user) == 0 { offsets[user] = nil }
         }

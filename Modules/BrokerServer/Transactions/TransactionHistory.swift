@@ -66,7 +66,7 @@ struct TransactionHistory: Equatable, Sendable {
 
     /// Notes the marker of the transaction that has begun at an offset.
     mutating func end(from first: Offset, to last: Offset, isCommit: Bool) {
-        let place = open.partitioningIndex { $0.firstOffset >= first }
+        let place = open.firstPosition { $0.firstOffset >= first }
         guard place < open.count, open[place].firstOffset == first else { return }
         let transaction = open.remove(at: place)
         guard !isCommit else { return }
@@ -90,7 +90,7 @@ struct TransactionHistory: Equatable, Sendable {
     ///
     /// - Returns: whether there were any.
     mutating func forgetAborted(before end: Offset, keeping kept: Int) -> Bool {
-        let count = min(aborted.count - kept, aborted.partitioningIndex { $0.lastOffset >= end })
+        let count = min(aborted.count - kept, aborted.firstPosition { $0.lastOffset >= end })
         guard count > 0 else { return false }
         aborted.removeFirst(count)
         return true
@@ -110,25 +110,11 @@ struct TransactionHistory: Equatable, Sendable {
     /// - Source: Kafka's `TransactionIndex.collectAbortedTxns`.
     func aborted(from start: Offset, to end: Offset) -> [AbortedTransaction] {
         var found: [AbortedTransaction] = []
-        for transaction in aborted[aborted.partitioningIndex { $0.lastOffset >= start }...] {
+        for transaction in aborted[aborted.firstPosition { $0.lastOffset >= start }...] {
             if transaction.firstOffset < end { found.append(transaction) }
             // All that ended later began at this last stable offset or behind it.
             if transaction.lastStableOffset >= end { break }
         }
         return found.sorted { $0.firstOffset < $1.firstOffset }
-    }
-}
-
-extension RandomAccessCollection where Index == Int {
-    /// Binary search for the first element that has a property; `endIndex` if none has it.
-    ///
-    /// All elements behind that one must have the property, too.
-    func partitioningIndex(where hasProperty: (Element) -> Bool) -> Int {
-        var (low, high) = (startIndex, endIndex)
-        while low < high {
-            let middle = low + (high - low) / 2
-            if hasProperty(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }

@@ -31,7 +31,7 @@ extension ConsumerGroupCoordinator {
     /// Whether a partition was added to its topic after a share group had got that topic.
     func wasAdded(_ partition: PartitionID, to topic: TopicID, for id: String) -> Bool {
         guard case .success(let group) = modernGroup(id, .share) else { return false }
-        let place = group.shareTopics.partitioningIndex { $0.id >= topic }
+        let place = group.shareTopics.firstPosition { $0.id >= topic }
         guard let known = group.shareTopics[place...].first, known.id == topic else { return false }
         return partition.rawValue >= known.partitionCount
     }

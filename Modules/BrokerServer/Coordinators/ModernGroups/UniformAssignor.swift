@@ -167,11 +167,6 @@ private struct LoadOrder {
     }
 
     private func count(below load: Int) -> Int {
-        var (low, high) = (0, entries.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].load < load { low = middle + 1 } else { high = middle }
-        }
-        return low
+        entries.firstPosition { $0.load >= load }
     }
 }
