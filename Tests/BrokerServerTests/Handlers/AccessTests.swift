@@ -74,6 +74,48 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the settings of controllers need the right to describe configs`() async throws {
+        let broker = try await Self.start()
+        let one = ControllerDescription(
+            node: NodeID(owner: 1, incarnation: 1),
+            address: "c1:9190",
+            isVoter: true,
+            isActive: true,
+            match: 1,
+            settings: ["a": "1"]
+        )
+        let quorum = DescribeControllersResponse(
+            leaderID: 1,
+            epoch: 1,
+            committed: 1,
+            unixMilliseconds: 1_000,
+            controllers: [one]
+        )
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.quorum = {
+                $0 is DescribeControllersRequest ? quorum : nil
+            }
+        }
+        let client = try await broker.client()
+        var hello = ApiVersionsRequest()
+        (hello.clientSoftwareName, hello.clientSoftwareVersion) = ("martlet", "1")
+        _ = try await client.call(.apiVersions, 3, hello, ApiVersionsResponse.self)
+        var topic = DescribeQuorumRequest.TopicData()
+        topic.topicName = "__cluster_metadata"
+        topic.partitions = [DescribeQuorumRequest.TopicData.PartitionData()]
+        var ask = DescribeQuorumRequest()
+        ask.topics = [topic]
+        let describe = Self.allow(.describe, .cluster)
+        let cases: [(AccessResource, Int)] = [(.topic("t"), 0), (.cluster, 1)]
+        for (resource, expected) in cases {
+            try await Self.set(broker, describe, Self.allow(.describeConfigs, resource))
+            let told = try await client.call(.describeQuorum, 2, ask, DescribeQuorumResponse.self)
+            #expect(told.nodes.first?.settings.count == expected)
+            try await Self.set(broker)
+        }
+        try await broker.stop()
+    }
+
     @Test func `topics that a client may not see are left out, refused by name, and have no id`()
         async throws
     {
