@@ -56,6 +56,8 @@ final class LoopConsumer {
         var isFetching = false
         /// Waits for a new leader, or for time to pass.
         var isHeld = false
+        /// A leader could not read its log here, and none has answered without an error since.
+        var isUnreadable = false
 
         init(_ name: PartitionName, _ offset: Int64) {
             self.name = name
@@ -105,6 +107,9 @@ final class LoopConsumer {
         self.isPaused = isPaused
         if !isPaused { fetchAll() }
     }
+
+    /// The partitions that wait because their leaders cannot read the next records.
+    var unreadable: [PartitionName] { positions.filter(\.isUnreadable).map(\.name) }
 
     // MARK: Fetching
 
@@ -199,6 +204,7 @@ final class LoopConsumer {
                 } else if let error = KafkaClientError(code: answer.errorCode) {
                     mustRenew = take(error, position, &events) || mustRenew
                 } else {
+                    position.isUnreadable = false
                     let before = position.offset
                     take(answer, position, &events)
                     if position.offset > before { served.insert(name) }
@@ -288,6 +294,7 @@ final class LoopConsumer {
             events.append(.failed(position.name, error))
             return false
         }
+        if case .refused(.kafkaStorageError, _) = error { position.isUnreadable = true }
         hold(position)
         return true
     }
@@ -380,6 +387,12 @@ public final class Consumer: Sendable {
     public func pause(_ isPaused: Bool) {
         let bound = self.bound
         client.loop.execute { bound.value?.pause(isPaused) }
+    }
+
+    /// The partitions that wait because their leaders cannot read the next records.
+    func unreadable() async -> [PartitionName] {
+        let bound = self.bound
+        return await client.onLoop { _, done in done(bound.value?.unreadable ?? []) }
     }
 
     /// Ends reading; afterwards the handler is not called any more.

@@ -15,7 +15,7 @@ extension ClusterClient {
     ///     partition.
     ///   - handler: takes each batch, in the order of its partition; called on the client's event
     ///     loop, which it may block. The last batch may reach beyond the end.
-    /// - Returns: the partitions that were read only up to damaged records.
+    /// - Returns: the partitions that were read only up to damaged or unreadable records.
     /// - Throws: what the handler throws; ``KafkaClientError`` when a partition cannot be read, or
     ///   when nothing comes for as long as an operation may take.
     @discardableResult
@@ -52,7 +52,11 @@ extension ClusterClient {
             if passed > .seconds(1) { since += passed }
             let count = reading.batchCount
             if count != seen { (seen, since) = (count, .now) }
-            if since.duration(to: .now) > patience { reading.giveUp() }
+            if since.duration(to: .now) > patience {
+                // With several copies, brokers hope for a repair and never call records corrupt.
+                if !stopsAtDamage { reading.leaveOut(await consumer.unreadable()) }
+                reading.giveUp()
+            }
         }
         await consumer.stop()
         if let failure = reading.failure { throw failure }
@@ -114,15 +118,22 @@ private final class RangeReading: Sendable {
                 let message = "\(partition) has damaged records"
                 return fail(KafkaClientError.refused(.corruptMessage, message: message))
             }
-            state.withLock {
-                $0.damaged.append(partition)
-                $0.ends[partition] = nil
-            }
+            leaveOut([partition])
         case .failed(let partition, let error):
             if state.withLock({ $0.ends[partition] != nil }) { fail(error) }
         case .end(let partition, let offset):
             state.withLock { state in
                 if let end = state.ends[partition], offset >= end { state.ends[partition] = nil }
+            }
+        }
+    }
+
+    /// Reads no more of damaged partitions; those that have reached their ends are whole.
+    func leaveOut(_ partitions: [PartitionName]) {
+        state.withLock { state in
+            for partition in partitions where state.ends[partition] != nil {
+                state.damaged.append(partition)
+                state.ends[partition] = nil
             }
         }
     }

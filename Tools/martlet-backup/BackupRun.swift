@@ -276,7 +276,7 @@ final class BackupRun: Sendable {
                 ) { [self] in try take($0) }
                 for name in damaged {
                     ranges[name] = nil
-                    Terminal.say("martlet backup: \(name) is copied only up to damaged records")
+                    Terminal.say("martlet backup: \(name) is copied only up to unreadable records")
                 }
                 state.withLock { $0.missedCount += damaged.count }
             } catch {
