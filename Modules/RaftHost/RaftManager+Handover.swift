@@ -43,6 +43,20 @@ extension RaftManager {
             || ticks < replica.repairs.expectsMoreUntil
     }
 
+    /// Whether another member may yet give back entries that are damaged here.
+    ///
+    /// It may be damaged itself, at other places. The hope for an entry ends when that member
+    /// asks for it too, or after many questions in vain.
+    public func mayRepair(_ replica: Replica, from node: NodeID) -> Bool {
+        eventLoop.preconditionInEventLoop()
+        guard node != replica.nodeID else { return false }
+        if ticks < replica.repairs.expectsMoreUntil { return true }
+        let attemptsMax = Repairs.roundsBeforeRemoval * (replica.members.count - 1)
+        return replica.repairs.entries.contains {
+            $0.attempts < attemptsMax && !$0.lacking.contains(node)
+        }
+    }
+
     private func hasAskedLately(_ node: NodeID, _ replica: Replica) -> Bool {
         replica.repairs.asked[node].map { ticks <= $0 + Self.repairTicks } ?? false
     }

@@ -58,6 +58,8 @@ struct Repairs {
     static let silentTicksMax = 50
     /// After so many rounds in vain nobody else who answers has an entry.
     static let roundsMax = 3
+    /// After so many a damaged member is no longer kept for an entry; about a minute with two.
+    static let roundsBeforeRemoval = 10
 
     /// More than these are found again when they are read again.
     static let entriesMax = 1024

@@ -112,7 +112,8 @@ final class Reassigner {
             progress: { replica.progress(of: $0) },
             isAt: { [shard] in shard.shared.metadata.isAt($0) },
             hasRoom: { replica.hasRoom(on: $0) },
-            needsRepair: { [shard] in shard.manager.needsRepair($0, replica) }
+            needsRepair: { [shard] in shard.manager.needsRepair($0, replica) },
+            mayRepairLeader: { [shard] in shard.manager.mayRepair(replica, from: $0) }
         )
         if work.members != view.members {
             work.members = view.members

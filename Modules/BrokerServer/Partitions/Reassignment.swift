@@ -27,6 +27,8 @@ struct ReassigningGroup {
     var hasRoom: (NodeID) -> Bool
     /// Whether a member waits for others to give it back what is damaged.
     var needsRepair: (NodeID) -> Bool
+    /// Whether a member, even a damaged one, may have entries that the leader has lost.
+    var mayRepairLeader: (NodeID) -> Bool
 
     /// What the next change of members depends on.
     var membership: MembershipView {
@@ -60,7 +62,7 @@ enum FillingPlace: Equatable {
 enum ReassignmentStep: Equatable {
     /// Nothing: the group has accepted a newer target than this broker's metadata hold.
     case waitForMetadata
-    /// Nothing: only replicas that are to leave are whole.
+    /// Nothing: the replicas that stay are damaged, and one that is to leave may repair them.
     case waitForRepair
     /// Nothing, until something changes.
     case wait(MembershipDelay)
@@ -121,7 +123,10 @@ extension ReassignmentStep {
     private static func dropsLastWholeCopy(_ target: [NodeID], _ group: ReassigningGroup) -> Bool {
         let voters = group.members.voters
         return target.allSatisfy { voters.contains($0) && group.needsRepair($0) }
-            && voters.contains { group.membership.isActive($0) && !group.needsRepair($0) }
+            && voters.contains { node in
+                !target.contains(node) && group.membership.isActive(node)
+                    && (!group.needsRepair(node) || group.mayRepairLeader(node))
+            }
     }
 
     /// What is to change: all replicas in one change.

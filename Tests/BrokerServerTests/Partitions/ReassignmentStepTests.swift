@@ -34,7 +34,8 @@ private struct Case {
             },
             isAt: { !inactive.contains($0.node) },
             hasRoom: { _ in true },
-            needsRepair: { _ in false }
+            needsRepair: { _ in false },
+            mayRepairLeader: { _ in false }
         )
     }
 
@@ -112,6 +113,17 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
             one.view.needsRepair = { $0 != n1 }
             #expect(one.step == usual)
         }
+    }
+
+    @Test func `a copy that was damaged itself stays while it may repair the leader`() throws {
+        var one = try Case(own: n2, voters: [n1, n2, n3], target: [n2, n3])
+        let usual = one.step
+        one.view.needsRepair = { _ in true }
+        one.view.mayRepairLeader = { $0 == n1 }
+        #expect(one.step == .waitForRepair)
+        // This one stays anyway.
+        one.view.mayRepairLeader = { $0 == n3 }
+        #expect(one.step == usual)
     }
 
     @Test func `the group accepts a target before anything moves, and never an older one`() throws {
