@@ -17,7 +17,8 @@ struct Reassign: ToolCommand {
             tool that is interrupted stops nothing: --cancel does. A partition without a leader \
             is named and not waited for: what was ordered, a cancellation too, is done once it \
             has one. Fewer copies than before are made only after a question, or with --yes. \
-            Run `martlet log scrub` first: the copies that stay are not verified.
+            Run `martlet log scrub` first, also before --cancel: the copies that stay are not \
+            verified.
             """
     )
 

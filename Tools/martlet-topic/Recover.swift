@@ -16,6 +16,9 @@ struct Recover: ToolCommand {
             broker of a copy that does not answer is known to run. Of a topic without a \
             number, the partitions without a leader are meant.
 
+            The best copy is the newest one. It is not verified, and the others are deleted even \
+            if they answer. Run `martlet log scrub` first, so that they repair it.
+
             Consumer groups that have read beyond the best copy are set back to its end. For one \
             that has members, the command is shown that does it once they are stopped, and \
             the status is 1.
@@ -282,6 +285,12 @@ struct Recover: ToolCommand {
             print(
                 "  records below \(committed) are complete; later ones are kept as far as the best "
                     + "copy has them, and what only lost copies had from \(best) on is missing"
+            )
+        }
+        if copies.count(where: { ($0.end ?? 0) > 0 }) > 1 {
+            print(
+                "  only one copy is kept, and it is not verified: `martlet log scrub` can repair "
+                    + "it from the others, but only before the recovery"
             )
         }
         return best
