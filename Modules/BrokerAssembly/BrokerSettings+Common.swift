@@ -13,21 +13,16 @@ extension BrokerSettings {
     private var commonForData: [String: String] {
         func copies(_ count: Int?) -> String { count.map { "\($0)" } ?? "auto" }
         func minutes(_ time: Duration) -> String { "\(time.components.seconds / 60)" }
-        func milliseconds(_ time: Duration) -> String {
-            let (seconds, attoseconds) = time.components
-            let rest: Int64 = attoseconds / 1_000_000_000_000_000
-            return "\(seconds * 1_000 + rest)"
-        }
         var all: [String: String] = [:]
         all["auto_create_topics"] = "\(autoCreateTopics)"
         all["default_partitions"] = "\(defaultPartitions)"
         all["default_replication_factor"] = copies(defaultReplicationFactor)
         all["message_bytes_max"] = "\(messageBytesMax)"
         all["record_validation"] = recordValidation.rawValue
-        all["group_min_session_timeout_ms"] = milliseconds(groups.sessionTimeoutMin)
-        all["group_max_session_timeout_ms"] = milliseconds(groups.sessionTimeoutMax)
+        all["group_min_session_timeout_ms"] = groups.sessionTimeoutMin.millisecondsText
+        all["group_max_session_timeout_ms"] = groups.sessionTimeoutMax.millisecondsText
         all["offsets_retention_minutes"] = minutes(groups.offsetsRetention)
-        all["transaction_max_timeout_ms"] = milliseconds(transactions.timeoutMax)
+        all["transaction_max_timeout_ms"] = transactions.timeoutMax.millisecondsText
         all["transactional_id_expiration_minutes"] = minutes(transactions.idExpiration)
         all["check_backs"] = checkBacks.map(\.name).sorted().joined(separator: ",")
         all["rack"] = rack == nil ? "" : "set"

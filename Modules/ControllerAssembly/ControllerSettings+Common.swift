@@ -6,15 +6,10 @@ extension ControllerSettings {
     /// Clients may read them, so they hold no secret. Controllers of different releases are
     /// compared by these texts: never change how a value is written.
     var commonSettings: [String: String] {
-        func milliseconds(_ time: Duration) -> String {
-            let (seconds, attoseconds) = time.components
-            let rest: Int64 = attoseconds / 1_000_000_000_000_000
-            return "\(seconds * 1_000 + rest)"
-        }
         var all: [String: String] = [:]
         all["auto_upgrade_features"] = "\(autoUpgradeFeatures)"
-        all["broker_silence_ms"] = milliseconds(brokerSilence)
-        all["missing_directory_wait_ms"] = milliseconds(missingDirectoryWait)
+        all["broker_silence_ms"] = brokerSilence.millisecondsText
+        all["missing_directory_wait_ms"] = missingDirectoryWait.millisecondsText
         all["partitions_per_broker_max"] = "\(partitionsPerBrokerMax)"
         all["change_history_days"] = "\(changeHistoryDays)"
         all["change_history_bytes"] = "\(changeHistoryBytes)"
