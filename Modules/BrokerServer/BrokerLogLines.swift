@@ -131,6 +131,9 @@ enum BrokerLogLines {
         case .waitForRepair:
             let reason = "each copy that stays is damaged or slow, or was so in the last minute"
             logger.info("Reassignment of \(name) waits: \(reason)", metadata: fields)
+        case .verify:
+            let reason = "the only copy that stays is being verified"
+            logger.info("Reassignment of \(name) waits: \(reason)", metadata: fields)
         case .wait(let delay):
             logger.info("Reassignment of \(name) waits: \(words(delay))", metadata: fields)
         case .accept:

@@ -17,8 +17,7 @@ struct Reassign: ToolCommand {
             tool that is interrupted stops nothing: --cancel does. A partition without a leader \
             is named and not waited for: what was ordered, a cancellation too, is done once it \
             has one. Fewer copies than before are made only after a question, or with --yes. \
-            Run `martlet log scrub` first, also before --cancel: the copies that stay are not \
-            verified.
+            A copy that stays alone is first read to its end, so that the others can repair it.
             """
     )
 

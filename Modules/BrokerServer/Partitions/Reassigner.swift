@@ -28,6 +28,8 @@ final class Reassigner {
         var reported: (report: MembersReport, until: UInt64)?
         /// The step that the journal was told of last.
         var logged: ReassignmentStep?
+        /// How far the copy here is verified, if the target asks for that.
+        var verification = CopyVerification()
     }
 
     /// Ticks of a tenth of a second after which something is asked for again: a second.
@@ -113,7 +115,8 @@ final class Reassigner {
             isAt: { [shard] in shard.shared.metadata.isAt($0) },
             hasRoom: { replica.hasRoom(on: $0) },
             needsRepair: { [shard] in shard.manager.needsRepair($0, replica) },
-            mayRepairLeader: { [shard] in shard.manager.mayRepair(replica, from: $0) }
+            mayRepairLeader: { [shard] in shard.manager.mayRepair(replica, from: $0) },
+            isVerified: work.verification.isFinished
         )
         if work.members != view.members {
             work.members = view.members
@@ -134,7 +137,11 @@ final class Reassigner {
         guard !work.isChanging else { return }
         switch step {
         case .waitForMetadata, .waitForRepair, .wait, .finished: break
+        case .verify:
+            let progress = shard.manager.scrubProgress(of: group)
+            if work.verification.look(at: progress) { shard.manager.scrub(group) }
         case .accept(let version):
+            if version != view.accepted { work.verification = CopyVerification() }
             work.isChanging = true
             propose(.accepting(version, by: replica.nodeID), replica)
         case .change(let changes):

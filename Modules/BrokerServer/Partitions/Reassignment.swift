@@ -29,6 +29,8 @@ struct ReassigningGroup {
     var needsRepair: (NodeID) -> Bool
     /// Whether a member, even a damaged one, may have entries that the leader has lost.
     var mayRepairLeader: (NodeID) -> Bool
+    /// Whether the leader's copy was scrubbed for this target.
+    var isVerified: Bool
 
     /// What the next change of members depends on.
     var membership: MembershipView {
@@ -64,6 +66,8 @@ enum ReassignmentStep: Equatable {
     case waitForMetadata
     /// Nothing: the replicas that stay are damaged, and one that is to leave may repair them.
     case waitForRepair
+    /// Scrub the leader's copy: it is to be the only one.
+    case verify
     /// Nothing, until something changes.
     case wait(MembershipDelay)
     /// Let the group accept the target, by its version; again when it has removed replicas.
@@ -97,8 +101,9 @@ extension ReassignmentStep {
     /// The next step towards the target of a partition; nil if it has none.
     ///
     /// 1. The group accepts the target, so that no leader with older metadata acts against it.
-    /// 2. The members change, as `MembershipStep` says.
-    /// 3. The group accepts the target once more before the data of removed replicas are deleted,
+    /// 2. A copy that is to stay alone is verified. Damaged copies that stay are repaired.
+    /// 3. The members change, as `MembershipStep` says.
+    /// 4. The group accepts the target once more before the data of removed replicas are deleted,
     ///    so that a majority of the remaining ones knows of the removal.
     static func next(for info: PartitionInfo, in group: ReassigningGroup) -> ReassignmentStep? {
         guard let reassignment = info.reassignment else { return nil }
@@ -108,6 +113,7 @@ extension ReassignmentStep {
             return .accept(reassignment.version)
         }
         if dropsLastWholeCopy(reassignment.target, group) { return .waitForRepair }
+        if let step = verification(info, reassignment, group) { return step }
         let target = membershipTarget(info, reassignment.target, group)
         switch MembershipStep.next(towards: target, in: group.membership) {
         case .wait(let delay): return .wait(delay)
@@ -122,11 +128,41 @@ extension ReassignmentStep {
     /// A replica that joins is filled with whole records, so nothing waits while there is one.
     private static func dropsLastWholeCopy(_ target: [NodeID], _ group: ReassigningGroup) -> Bool {
         let voters = group.members.voters
-        return target.allSatisfy { voters.contains($0) && group.needsRepair($0) }
-            && voters.contains { node in
-                !target.contains(node) && group.membership.isActive(node)
-                    && (!group.needsRepair(node) || group.mayRepairLeader(node))
-            }
+        guard target.allSatisfy({ voters.contains($0) && group.needsRepair($0) }) else {
+            return false
+        }
+        return group.membership.all.contains { node in
+            guard !target.contains(node), group.membership.isActive(node) else { return false }
+            // A learner may never have got the entries, so it is waited for only for a time.
+            return group.mayRepairLeader(node) || voters.contains(node) && !group.needsRepair(node)
+        }
+    }
+
+    /// The next step to verify a copy that is to stay alone; nil if none is needed.
+    ///
+    /// Several copies that stay can repair each other later. A new copy was verified while it was
+    /// filled. Nothing waits for a member whose disk is full: it may hold up all writes.
+    private static func verification(
+        _ info: PartitionInfo,
+        _ reassignment: Reassignment,
+        _ group: ReassigningGroup
+    ) -> ReassignmentStep? {
+        guard reassignment.target.count == 1, let only = reassignment.target.first,
+            reassignment.original.contains(only.broker), group.members.voters.contains(only),
+            !group.isVerified
+        else { return nil }
+        let membership = group.membership
+        // Whoever cancels a move wants the copying to end now.
+        if let learner = group.members.learners.first(where: { !membership.hasCaughtUp($0) }) {
+            return .change([ConfChangeSingle(.removeNode, learner)])
+        }
+        // The metadata say who runs: a new leader has not heard all members yet.
+        let couldBeRepaired = info.removing.contains {
+            membership.all.contains($0.node) && group.isAt($0) && group.hasRoom($0.node)
+        }
+        guard couldBeRepaired else { return nil }
+        if only == group.own { return .verify }
+        return membership.hasCaughtUp(only) ? .transfer(only) : .wait(.catchingUp(only))
     }
 
     /// What is to change: all replicas in one change.

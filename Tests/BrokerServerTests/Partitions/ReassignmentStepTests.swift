@@ -35,7 +35,8 @@ private struct Case {
             isAt: { !inactive.contains($0.node) },
             hasRoom: { _ in true },
             needsRepair: { _ in false },
-            mayRepairLeader: { _ in false }
+            mayRepairLeader: { _ in false },
+            isVerified: true
         )
     }
 
@@ -124,6 +125,32 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         // This one stays anyway.
         one.view.mayRepairLeader = { $0 == n3 }
         #expect(one.step == usual)
+    }
+
+    @Test func `a copy that stays alone is verified while another one could repair it`() throws {
+        let remove = { ReassignmentStep.change([ConfChangeSingle(.removeNode, $0)]) }
+        let cases: [(Case, ReassignmentStep)] = try [
+            (Case(own: n1, voters: [n1, n2, n3], target: [n1]), .verify),
+            (Case(own: n2, voters: [n1, n2, n3], target: [n1]), .transfer(n1)),
+            (Case(own: n1, voters: [n1], learners: [n2], target: [n1]), .verify),
+            (Case(own: n1, voters: [n1], learners: [n2], target: [n1], behind: [n2]), remove(n2)),
+            (Case(own: n1, voters: [n1, n2, n3], target: [n1, n2]), remove(n3)),
+            (Case(own: n4, voters: [n1, n4], target: [n4]), remove(n1)),
+        ]
+        for (var one, step) in cases {
+            one.view.isVerified = false
+            #expect(one.step == step)
+            one.view.hasRoom = { $0 == n1 }
+            #expect(one.step != .verify)
+        }
+    }
+
+    @Test func `a learner of a cancelled move stays while it may repair the leader`() throws {
+        var one = try Case(own: n1, voters: [n1], learners: [n2], target: [n1])
+        one.view.needsRepair = { $0 == n1 }
+        #expect(one.step == .change([ConfChangeSingle(.removeNode, n2)]))
+        one.view.mayRepairLeader = { $0 == n2 }
+        #expect(one.step == .waitForRepair)
     }
 
     @Test func `the group accepts a target before anything moves, and never an older one`() throws {

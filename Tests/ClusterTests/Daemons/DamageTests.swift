@@ -200,17 +200,7 @@ extension ClusterTests {
                 #expect(sound.isSuccess, "\(sound.report)")
                 #expect(!sound.output.contains("checksum"), "\(sound.report)")
                 let victim = cluster.broker(2)
-                // Every byte stands in segments only when the daemon has had a moment.
-                try await eventually("the record in a segment") {
-                    do {
-                        try LogDamage.spoil(
-                            "s-record-125",
-                            in: victim.dataDirectory,
-                            segments: true
-                        )
-                        return true
-                    } catch is HarnessError { return false }
-                }
+                try await cluster.spoil("s-record-125", on: victim.number)
                 let mended = try await cluster.scrub("s")
                 #expect(mended.isSuccess, "\(mended.report)")
                 #expect(mended.output.contains("broker 2: entry"), "\(mended.report)")
@@ -224,6 +214,18 @@ extension ClusterTests {
                 #expect(verified.isSuccess, "\(verified.report)")
                 let unknown = try await cluster.scrub("nowhere")
                 #expect(unknown.exit == .status(1), "\(unknown.report)")
+            }
+        }
+
+        @Test func `a copy that stays alone after a move is repaired first`() async throws {
+            try await TestCluster.run("alone") { cluster in
+                try await cluster.fill("a", Self.count, copies: 3)
+                let leader = try await cluster.partitionsInSync("a")[0].leader
+                let victim = leader % 3 + 1
+                try await cluster.spoil("a-record-125", on: victim)
+                try await cluster.succeed("cluster", "reassign a/0 --to \(victim) --yes")
+                let scrubbed = try await cluster.scrub("a")
+                #expect(scrubbed.isSuccess, "\(scrubbed.report)")
             }
         }
     }
@@ -249,6 +251,15 @@ extension TestCluster {
             in: directory
         )
         try #require(result.isSuccess, "\(result.report)")
+    }
+
+    /// Damages a record on the disk of a broker that runs.
+    fileprivate func spoil(_ record: String, on number: Int) async throws {
+        let directory = broker(number).dataDirectory
+        try await eventually("the record in a segment") {
+            LogDamage.isInSegment(record, in: directory)
+        }
+        try LogDamage.spoil(record, in: directory, segments: true)
     }
 
     fileprivate func scrub(_ topic: String) async throws -> CommandResult {
