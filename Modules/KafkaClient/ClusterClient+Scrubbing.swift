@@ -24,16 +24,19 @@ extension ClusterClient {
     /// Asks a broker how far it has verified what it has of a topic on disk.
     ///
     /// - Parameters:
+    ///   - partition: nil for all of them. Brokers up to 0.10.23 always take all.
     ///   - address: the broker's; each knows of its own copies alone.
     ///   - begins: whether it is to begin with copies that are not being verified already.
     /// - Throws: `unsupported` if the broker is of a release that does not do this.
     public func scrub(
         topic: String,
+        partition: Int32? = nil,
         at address: Address,
         begins: Bool
     ) async throws(KafkaClientError) -> [ScrubbedCopy] {
         var request = ScrubTopicRequest()
         request.topicName = topic
+        request.partitionIndex = partition ?? -1
         request.begins = begins
         let response: ScrubTopicResponse = try await askBroker(
             .scrubTopic,

@@ -192,6 +192,7 @@ private struct GoldenCheck {
 
     /// Fields that Kafka has not; each is tagged, so that others skip it.
     private static let own: Set<String> = [
+        "ScrubTopicRequest.partitionIndex",
         "DeleteTopicsRequest.force", "DescribeClusterResponse.diskState",
         "DescribeClusterResponse.damagedCopies", "DescribeClusterResponse.releasedBrokers",
         "DescribeClusterResponse.crowdedDirectories", "DescribeClusterResponse.missingDirectories",

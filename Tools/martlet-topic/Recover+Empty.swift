@@ -6,8 +6,8 @@ import ToolSupport
 extension Recover {
     /// Shows what would be lost, asks, and lets the partitions begin again without records.
     func beginAgain(_ partitions: [PartitionName], _ client: ClusterClient) async throws {
-        for (partition, end) in zip(partitions, try await Self.show(partitions, client))
-        where end != nil {
+        let copies = try await Self.show(partitions, client)
+        for partition in partitions where copies[partition, default: []].bestEnd != nil {
             throw ToolFailure(
                 .refused,
                 "a copy of \(partition) is left; nothing was changed",

@@ -16,8 +16,9 @@ struct Recover: ToolCommand {
             broker of a copy that does not answer is known to run. Of a topic without a \
             number, the partitions without a leader are meant.
 
-            The best copy is the newest one. It is not verified, and the others are deleted even \
-            if they answer. Run `martlet log scrub` first, so that they repair it.
+            The best copy is the newest one. The others are deleted even if they answer. So if \
+            several are left, they are read first, and repair each other. If one stays damaged, \
+            the partition is not recovered.
 
             Consumer groups that have read beyond the best copy are set back to its end. For one \
             that has members, the command is shown that does it once they are stopped, and \
@@ -37,6 +38,9 @@ struct Recover: ToolCommand {
 
     @Option(help: ArgumentHelp("With --empty: the offset to begin at.", valueName: "offset"))
     var firstOffset: Int64?
+
+    @Flag(help: "Do not read the copies first; keep the best one even if it is damaged.")
+    var noVerify = false
 
     @Flag(help: "Do not ask.")
     var yes = false
@@ -58,8 +62,8 @@ struct Recover: ToolCommand {
                 return print("every partition has a leader")
             }
             if empty { return try await beginAgain(partitions, client) }
-            let shown = zip(partitions, try await Self.show(partitions, client))
-            let ends = Dictionary(uniqueKeysWithValues: shown).compactMapValues(\.self)
+            let copies = try await Self.show(partitions, client)
+            let ends = copies.compactMapValues(\.bestEnd)
             guard !ends.isEmpty else {
                 throw ToolFailure(
                     .refused,
@@ -91,10 +95,10 @@ struct Recover: ToolCommand {
             }
             try await saying(whenInterrupted: Self.interruption) {
                 // Internal topics come first: then the groups that they keep can be asked, too.
-                var outcomes = try await recover(partitions.filter(Self.isInternal), client)
+                var outcomes = try await recover(partitions.filter(Self.isInternal), copies, client)
                 let readers = await Self.readers(of: Array(read.keys), besides: named, client)
                 let others = partitions.filter { !Self.isInternal($0) }
-                outcomes += try await recover(others, client) { partition in
+                outcomes += try await recover(others, copies, client) { partition in
                     let own = readers.filter { $0.partition == partition }
                     let isBack = await Self.setBack(own, shownEnd: read[partition], client)
                     await Self.tellOfTransactions(in: partition, before: read[partition], client)
@@ -127,11 +131,19 @@ struct Recover: ToolCommand {
     /// - Returns: for each one, whether its groups are set back, or why it does not go on.
     private func recover(
         _ partitions: [PartitionName],
+        _ copies: [PartitionName: [CopyDescription]],
         _ client: ClusterClient,
         setBack: @escaping @Sendable (PartitionName) async -> Bool = { _ in true }
     ) async throws -> [Result<Bool, any Error>] {
         let bootstrap = try cluster.addresses()
+        let (toVerify, timeout) = (noVerify ? [:] : copies, cluster.timeout)
         return try await Self.sideBySide(partitions) { partition in
+            do {
+                try await Self.verify(toVerify[partition] ?? [], of: partition, timeout, client)
+            } catch let failure as ToolFailure {
+                Terminal.say("martlet topic: cannot recover '\(partition)'")
+                return .failure(failure)
+            }
             if let error = try await Self.order(partition, through: bootstrap, client.options) {
                 Terminal.say("martlet topic: cannot recover '\(partition)'")
                 return .failure(error)
@@ -235,21 +247,22 @@ struct Recover: ToolCommand {
         return found.filter { seen.insert($0).inserted }
     }
 
-    /// Shows what the copies of partitions hold; gives the end of each one's best, if it has any.
+    /// Shows what the copies of partitions hold, and returns it.
     static func show(
         _ partitions: [PartitionName],
         _ client: ClusterClient
-    ) async throws -> [Int64?] {
+    ) async throws -> [PartitionName: [CopyDescription]] {
         let brokers = try await client.survey(topics: []).brokers
-        var ends: [Int64?] = []
+        var shown: [PartitionName: [CopyDescription]] = [:]
         var silent: Set<Int32> = []
         let found = try await sideBySide(partitions) { try await client.describeCopies(of: $0) }
         for (partition, (copies, committed)) in zip(partitions, found) {
             silent.formUnion(copies.filter { $0.end == nil && $0.refusal == nil }.map(\.broker))
-            ends.append(show(partition, copies, committed: committed, brokers))
+            show(partition, copies, committed: committed, brokers)
+            shown[partition] = copies
         }
         try await client.requireNoSignOfLife(of: silent)
-        return ends
+        return shown
     }
 
     /// Why a broker does not say where its copy ends.
@@ -268,15 +281,14 @@ struct Recover: ToolCommand {
         _ copies: [CopyDescription],
         committed: Int64,
         _ brokers: [BrokerDescription]
-    ) -> Int64? {
+    ) {
         var table = TextTable(["\(partition)", "end offset"], rightAligned: [1])
         for copy in copies {
             let end = copy.end.map { $0 == 0 ? "(empty)" : String($0) }
             table.add(["broker \(copy.broker)", end ?? "(\(absence(of: copy, brokers)))"])
         }
         print(table.text, terminator: "")
-        let best = copies.compactMap(\.end).max()
-        switch best {
+        switch copies.bestEnd {
         case nil: print("  no copy can be read now")
         case 0?: print("  only empty copies are left: all that the others held would be lost")
         case let best? where committed <= 0:
@@ -287,13 +299,6 @@ struct Recover: ToolCommand {
                     + "copy has them, and what only lost copies had from \(best) on is missing"
             )
         }
-        if copies.count(where: { ($0.end ?? 0) > 0 }) > 1 {
-            print(
-                "  only one copy is kept, and it is not verified: `martlet log scrub` can repair "
-                    + "it from the others, but only before the recovery"
-            )
-        }
-        return best
     }
 
     /// Waits until clients are told of the new leader.
@@ -318,4 +323,9 @@ struct Recover: ToolCommand {
 
     /// How often it is asked whether a partition has a leader; 30 s.
     private static let looksMax = 150
+}
+
+extension [CopyDescription] {
+    /// The highest end offset; nil if no copy can be read.
+    var bestEnd: Int64? { compactMap(\.end).max() }
 }

@@ -39,6 +39,7 @@ enum ScrubTopicHandler {
     ) -> [ScrubTopicResponse.ScrubbedPartition]? {
         guard let topic = broker.shard.table.topic(named: body.topicName) else { return nil }
         return topic.partitions.compactMap(\.self).compactMap { partition in
+            guard body.partitionIndex < 0 || body.partitionIndex == partition.id else { return nil }
             if body.begins { broker.shard.manager.scrub(partition.identity.group) }
             return describe(partition, broker)
         }

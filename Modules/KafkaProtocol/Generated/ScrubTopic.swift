@@ -10,6 +10,8 @@ public struct ScrubTopicRequest: KafkaMessage {
     public var topicName: String = ""
     /// `begins`, in all versions.
     public var begins: Bool = false
+    /// `partitionIndex`, in all versions.
+    public var partitionIndex: Int32 = -1
 
     /// All fields at their defaults.
     public init() {}
@@ -19,7 +21,18 @@ public struct ScrubTopicRequest: KafkaMessage {
         let flexible = true
         topicName = try reader.readString(flexible: flexible)
         begins = try reader.readBool()
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 0:
+                    partitionIndex = try field.reader.readInteger(as: Int32.self)
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -27,7 +40,17 @@ public struct ScrubTopicRequest: KafkaMessage {
         let flexible = true
         writer.writeString(topicName, flexible: flexible)
         writer.writeBool(begins)
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (partitionIndex == -1 ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if partitionIndex != -1 {
+                writer.writeTaggedField(0) {
+                    (body: inout KafkaWriter) in
+                    body.writeInteger(partitionIndex)
+                }
+            }
+        }
     }
 }
 

@@ -61,6 +61,17 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `one partition can be verified alone`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t", partitions: 3)
+        let client = try await broker.client()
+        var request = ScrubTopicRequest()
+        (request.topicName, request.partitionIndex, request.begins) = ("t", 1, true)
+        _ = try await client.call(.scrubTopic, 0, request, ScrubTopicResponse.self)
+        #expect(try await ask(client, "t", begins: false).partitions.map(\.partitionIndex) == [1])
+        try await broker.stop()
+    }
+
     @Test func `only our own tools are told of it`() async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()

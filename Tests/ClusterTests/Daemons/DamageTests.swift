@@ -228,6 +228,31 @@ extension ClusterTests {
                 #expect(scrubbed.isSuccess, "\(scrubbed.report)")
             }
         }
+
+        @Test func `the copies that are left repair each other before a recovery`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 4
+            try await TestCluster.run("verified", shape) { cluster in
+                for topic in ["a", "b"] { try await cluster.fill(topic, Self.count, copies: 4) }
+                for number in [1, 2] {
+                    try await cluster.spoil("a-record-11\(number)", on: number)
+                    try await cluster.spoil("b-record-110", on: number)
+                }
+                for number in [3, 4] { cluster.broker(number).send(SIGKILL) }
+                try await eventually("the cluster misses two brokers") {
+                    try await cluster.metadata().brokers.count == 2
+                }
+                let refused = try await cluster.attempt("topic", "recover b/0 --yes --timeout 3")
+                #expect(refused.errors.contains("is still damaged"), "\(refused.report)")
+                try await cluster.succeed("topic", "recover b/0 --yes --no-verify")
+                try await cluster.succeed("topic", "recover a/0 --yes")
+                let found = try await cluster.read("a", from: 0, count: Self.count)
+                #expect(found == Self.lines("a", 0..<Self.count))
+                for number in [1, 2] {
+                    try await cluster.broker(number).untilLogged("is whole again, as broker")
+                }
+            }
+        }
     }
 }
 
