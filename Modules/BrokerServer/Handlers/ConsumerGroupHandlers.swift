@@ -72,7 +72,7 @@ enum ConsumerGroupHandlers {
                 .transactionalIDAuthorizationFailed
             } else if !request.allows(.read, .group(body.groupId)) {
                 .groupAuthorizationFailed
-            } else if !broker.servesTransactions {
+            } else if broker.refusesTransactions {
                 TransactionRefusals.error
             } else {
                 nil
@@ -99,7 +99,9 @@ enum ConsumerGroupHandlers {
         _ request: KafkaRequest,
         answer: @escaping (OffsetCommitResponse) -> Void
     ) {
-        var body = body
+        var (body, refusal) = (body, refusal)
+        // Without metadata every topic would be called unknown, and the client would stay here.
+        if refusal == nil, broker.metadata.version == 0 { refusal = .coordinatorNotAvailable }
         var refused: [OffsetCommitResponse.OffsetCommitResponseTopic] = []
         body.topics.removeAll { topic in
             if refusal == nil, request.allows(.read, .topic(topic.name)) { return false }

@@ -18,7 +18,7 @@ enum ProduceHandler {
             return produces.failAll(number, .invalidRequiredAcks)
         }
         if let id = produces.transactionalID(of: number) {
-            guard broker.servesTransactions else {
+            guard !broker.refusesTransactions else {
                 return produces.failAll(
                     number,
                     TransactionRefusals.error,

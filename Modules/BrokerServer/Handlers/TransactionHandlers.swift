@@ -68,6 +68,7 @@ enum TransactionHandlers {
         guard request.allows(.write, .topic(topic.name)),
             TopicName(topic.name)?.isInternal != true
         else { return .topicAuthorizationFailed }
+        guard broker.metadata.version > 0 else { return .coordinatorNotAvailable }
         let areThere = topic.partitions.allSatisfy { broker.metadata.holds(topic.name, $0) }
         return areThere ? nil : .unknownTopicOrPartition
     }
@@ -286,6 +287,11 @@ extension Broker {
     /// Whether every daemon of the cluster can read the records of transactions.
     var servesTransactions: Bool { metadata.featureLevel >= FeatureLevel.transactions }
 
+    /// Whether the cluster is known to be too old for transactions, so that clients should give up.
+    ///
+    /// A broker without metadata cannot know that. It finds no coordinator, and clients try again.
+    var refusesTransactions: Bool { !servesTransactions && metadata.version > 0 }
+
     /// Has a client's request answered by the coordinator of a transactional id.
     func coordinate(
         _ asked: TransactionRequest,
@@ -293,7 +299,7 @@ extension Broker {
         for request: KafkaRequest,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
-        guard servesTransactions else {
+        guard !refusesTransactions else {
             refuseTransactions(of: request.connection)
             return completion(.refused(TransactionRefusals.error))
         }

@@ -40,6 +40,24 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a broker without metadata lets producers and consumers try again`() async throws {
+        let broker = try await TestBroker.start(answers: false)
+        let client = try await broker.client()
+        let again = KafkaError.coordinatorNotAvailable.rawValue
+        var end = EndTxnRequest()
+        end.transactionalId = "payments"
+        #expect(try await client.call(.endTxn, 3, end, EndTxnResponse.self).errorCode == again)
+        var request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        request.transactionalId = "payments"
+        let produced = try await client.call(.produce, 9, request, ProduceResponse.self)
+        let code = produced.responses.first?.partitionResponses.first?.errorCode
+        #expect(code == KafkaError.notLeaderOrFollower.rawValue)
+        let commit = OffsetCommitRequest.sample(1)
+        let committed = try await client.call(.offsetCommit, 8, commit, OffsetCommitResponse.self)
+        #expect(committed.topics.first?.partitions.first?.errorCode == again)
+        try await broker.stop()
+    }
+
     @Test func `Java's client gets an error whose words it shows`() async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()
