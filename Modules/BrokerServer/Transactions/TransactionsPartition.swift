@@ -82,6 +82,8 @@ final class TransactionsPartition {
     private var deadlines: [String: NIODeadline] = [:]
     /// The partitions that have not committed the end of their transaction yet, by id.
     private var pendingMarkers: [String: PartitionsByTopic] = [:]
+    /// Until when the questions of partitions may wait for these markers, by id.
+    private var markersDue: [String: NIODeadline] = [:]
     /// The last number that a marker was given.
     private var markerNumber: UInt64 = 0
     private var nextTimeoutCheck = NIODeadline.distantFuture
@@ -182,7 +184,7 @@ extension TransactionsPartition: CoordinatorPartition {
         changing = [:]
         deadlines = [:]
         lateEnds = LateEnds()
-        pendingMarkers = [:]
+        (pendingMarkers, markersDue) = ([:], [:])
         let dropped = parked
         (parked, parkedCount) = ([:], 0)
         for (_, jobs) in dropped.sortedByKeyBytes() {
@@ -205,7 +207,13 @@ extension TransactionsPartition {
         trustedSince: NIODeadline? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
-        let deadline = surroundings.clock().uptime + settings.waitMax
+        var deadline = surroundings.clock().uptime + settings.waitMax
+        // A broker asks for many producers in one call, and all wait for the slowest answer. So its
+        // questions do not wait for markers that are stuck.
+        switch request {
+        case .add, .verify: if trustedSince == nil, let due = markersDue[id] { deadline = due }
+        case .initialize, .end, .timeOut: break
+        }
         var job = Job(id: id, request: request, completions: [completion], deadline: deadline)
         job.trustedSince = trustedSince
         take(job)
@@ -365,6 +373,7 @@ extension TransactionsPartition {
             sendMarkers(metadata, of: id, term)
         } else {
             pendingMarkers[id] = nil
+            markersDue[id] = nil
         }
     }
 
@@ -381,6 +390,7 @@ extension TransactionsPartition {
     private func sendMarkers(_ metadata: TransactionMetadata, of id: String, _ term: Term) {
         // Releases up to 0.10.0 have stored topics without partitions, for which nobody answers.
         pendingMarkers[id] = metadata.partitions.filter { !$0.value.isEmpty }
+        markersDue[id] = surroundings.clock().uptime + settings.waitMax
         var marker = metadata.marker(term: term)
         if marker.transactionVersion < 2 {
             markerNumber += 1

@@ -164,6 +164,21 @@ import Testing
         #expect(hasty.initialize().value?.error == .concurrentTransactions)
     }
 
+    @Test func `a partition's question does not wait for markers that are stuck`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        _ = driver.end(driver.begin())
+        let next = ProducerIdentity(id: 100, epoch: 1)
+        let add = TransactionRequest.add(next, ["t": [0]], clientVersion: 2)
+        driver.wait(milliseconds: 500)
+        #expect(driver.perform(add).value?.error == .concurrentTransactions)
+        // Once the markers are written, questions wait for changes again.
+        driver.markers.commitAll()
+        driver.log.commitsAtOnce = false
+        _ = driver.perform(add)
+        #expect(driver.perform(add).value == nil)
+    }
+
     @Test func `a client that takes an id over gets it when the old transaction is aborted`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
