@@ -106,7 +106,7 @@ extension Partition {
     /// Forgets all records before an offset, as a client has asked.
     ///
     /// - Parameters:
-    ///   - offset: the first one that stays; -1 for none of those that are committed now.
+    ///   - offset: the first one that stays; -1 deletes all that is committed now.
     ///   - completion: called with the error, or `none` when it has happened.
     func deleteRecords(
         before offset: Int64,

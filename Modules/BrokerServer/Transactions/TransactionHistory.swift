@@ -44,7 +44,7 @@ struct TransactionHistory: Equatable, Sendable {
         self.aborted = aborted
     }
 
-    /// Whether no more transactions may be open than there are, and others that are about to begin.
+    /// Whether the open transactions, and those that are about to begin, leave no room for another.
     ///
     /// There is room for twice `openMax`, and a user gets more only while having less than what is
     /// still free. So one user can take half of it, the next one half of the rest, and so on.

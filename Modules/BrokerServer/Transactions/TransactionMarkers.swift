@@ -147,8 +147,8 @@ final class TransactionMarkers: TransactionMarkerSender {
     private func ended(_ delivery: Delivery, _ error: KafkaError) {
         guard delivery.isWanted() else { return }
         // `invalidProducerEpoch` counts as done: the partition has a newer epoch, so nothing of
-        // this one is open there. Any client can write a newer epoch; if this were tried again,
-        // the transactional id would wait for ever.
+        // this one is open there. Without authorization any client can write a newer epoch; if
+        // this were tried again, the transactional id would wait for ever.
         guard error == .none || error == .invalidProducerEpoch else { return fail(delivery, error) }
         delivery.completion()
     }

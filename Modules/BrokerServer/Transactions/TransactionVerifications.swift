@@ -3,7 +3,7 @@ import KafkaProtocol
 import Model
 import NIOCore
 
-/// Asks the coordinators of transactions for the partitions of one shard.
+/// Asks coordinators whether the partitions of one shard belong to their transactions.
 ///
 /// - Thread: the event loop of its shard.
 final class TransactionVerifications: TransactionVerifier {
