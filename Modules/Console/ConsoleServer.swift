@@ -27,6 +27,8 @@ public final class ConsoleServer: Sendable {
         public var headerBytesMax = 16 * 1024
         /// The lines of a request with its body, or of all requests that come together.
         public var linesMax = 512
+        /// The bytes of those lines; more than the largest request has.
+        public var unansweredBytesMax = 1 << 20
         /// Connections open at once; a further one takes the place of the one that was answered
         /// longest ago.
         public var connectionsMax = 64
@@ -129,7 +131,7 @@ public final class ConsoleServer: Sendable {
                         queue: handshakes.queue(on: channel.eventLoop)
                     )
                     try channel.pipeline.syncOperations.addHandler(
-                        LineLimit(linesMax: limits.linesMax)
+                        LineLimit(linesMax: limits.linesMax, bytesMax: limits.unansweredBytesMax)
                     )
                 } catch {
                     return channel.eventLoop.makeFailedFuture(error)

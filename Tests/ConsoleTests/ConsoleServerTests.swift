@@ -261,6 +261,21 @@ private final class Client {
         }
     }
 
+    @Test(arguments: ["GET / ", "GET / HTTP/1.1\r\nx:"])
+    func `spaces count as bytes of their request`(start: String) async throws {
+        var limits = ConsoleServer.Limits()
+        limits.unansweredBytesMax = 100
+        try await serve(limits, routes: Echo()) { port in
+            let client = try Client(port)
+            for _ in 0..<5 {
+                client.send("GET /a HTTP/1.1\r\nhost: x\r\n\r\n")
+                #expect(client.some().hasSuffix("/a 0;"))
+            }
+            client.send(start + String(repeating: " ", count: 101 - start.utf8.count))
+            #expect(client.rest().hasPrefix("HTTP/1.1 431 "))
+        }
+    }
+
     @Test func `headers beyond the bound are 431`() async throws {
         try await serve { port in
             let long = "GET / HTTP/1.1\r\nx: " + String(repeating: "y", count: 20_000) + "\r\n\r\n"
