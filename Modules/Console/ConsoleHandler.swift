@@ -211,7 +211,7 @@ final class ConsoleHandler: ChannelInboundHandler {
             .httpRequests,
             ["path": Self.ownPaths.contains(path) ? path : "other", "status": "\(answer.status)"]
         ).add()
-        let keepsAlive = head?.isKeepAlive ?? false
+        let keepsAlive = head.map { $0.isKeepAlive && !$0.asksForOtherProtocol } ?? false
         var headers = HTTPHeaders(answer.headers.sorted { $0.key < $1.key }.map { ($0, $1) })
         headers.add(name: "content-length", value: "\(answer.body.readableBytes)")
         if !keepsAlive {
@@ -238,4 +238,9 @@ final class ConsoleHandler: ChannelInboundHandler {
 
 extension HTTPRequestHead {
     fileprivate var path: String { String(uri.prefix { $0 != "?" }) }
+
+    /// The decoder reads nothing behind such a request, so no further one would be answered.
+    fileprivate var asksForOtherProtocol: Bool {
+        method == .CONNECT || headers.contains(name: "upgrade")
+    }
 }

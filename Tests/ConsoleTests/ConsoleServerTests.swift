@@ -276,6 +276,15 @@ private final class Client {
         }
     }
 
+    @Test(arguments: [
+        "GET /health HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c", "CONNECT a:1 HTTP/1.1",
+    ])
+    func `a request for another protocol is the last of its connection`(head: String) async throws {
+        try await serve { port in
+            #expect(ask(port, head + "\r\n\r\n").contains("connection: close"))
+        }
+    }
+
     @Test func `headers beyond the bound are 431`() async throws {
         try await serve { port in
             let long = "GET / HTTP/1.1\r\nx: " + String(repeating: "y", count: 20_000) + "\r\n\r\n"
