@@ -26,7 +26,11 @@ struct PageRequest: Sendable {
             throw PageFailure(403, "the connection has no IP address")
         }
         self.address = address
-        headers = request.headers
+        // All values that mean something here are ASCII. To compare one with thousands of combining
+        // marks would hold up Raft's loop for tenths of a second.
+        headers = request.headers.mapValues { text in
+            text.utf8.allSatisfy { $0 < 0x80 } ? text : "?"
+        }
         // A proxy on this machine speaks for others.
         let isForwarded = ["forwarded", "x-forwarded-for", "x-real-ip"].contains {
             request.headers[$0] != nil
@@ -38,13 +42,13 @@ struct PageRequest: Sendable {
                 "the console is only for this machine and console.networks; see martlet-console(7)"
             )
         }
-        try Self.check(host: request.headers["host"] ?? "", options)
+        try Self.check(host: headers["host"] ?? "", options)
         method = request.method == "HEAD" ? "GET" : request.method
         let parts = request.target.utf8.split(separator: UInt8(ascii: "?"), maxSplits: 1)
         path = parts.first.map { String(decoding: $0, as: UTF8.self) } ?? ""
         query = try Self.query(parts.count > 1 ? Array(parts[1]) : [])
         body = request.body
-        let authorization = request.headers["authorization"] ?? ""
+        let authorization = headers["authorization"] ?? ""
         token = authorization.hasPrefix("Bearer ") ? String(authorization.dropFirst(7)) : nil
     }
 

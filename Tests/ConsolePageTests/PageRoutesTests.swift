@@ -59,6 +59,14 @@ import Testing
         }
     }
 
+    @Test mutating func `headers that are not ASCII match nothing`() async throws {
+        let name = "a\u{301}\u{316}"
+        options.hosts = [name]
+        #expect(try await ask("/", ["host": name]).status == 421)
+        #expect(try await ask("/api/v1/session", ["origin": name]).status == 403)
+        #expect(try await ask("/api/v1/session", ["cookie": name]).status == 200)
+    }
+
     @Test mutating func `other machines need to be named, also behind a proxy`() async throws {
         #expect(try await ask("/", from: "10.0.0.1").status == 403)
         #expect(try await ask("/", ["x-forwarded-for": "10.0.0.1"]).status == 403)
