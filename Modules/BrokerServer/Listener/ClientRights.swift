@@ -93,20 +93,27 @@ extension KafkaRequest {
     /// Who sends the request and from where, as the controllers keep it.
     var requester: Requester { Requester(principal, address: connection.peer) }
 
-    /// Whether the request needs rules, users or settings, and this broker has no metadata.
+    /// Whether this broker has no metadata, and would give a wrong answer without them.
     ///
-    /// Clients give up after a denial, but they try again when their connection is closed.
-    var needsMissingRules: Bool {
+    /// Clients believe such an answer, but they try again when their connection is closed.
+    var needsMissingMetadata: Bool {
         guard connection.broker.metadata.version == 0 else { return false }
-        guard access.isLimited else {
-            // These would answer that there are none.
-            let listings: [ApiKey] = [
-                .describeAcls, .describeUserScramCredentials, .describeClientQuotas,
-                .describeConfigs,
-            ]
-            return listings.contains(api)
+        switch api {
+        case .apiVersions, .saslHandshake, .saslAuthenticate, .metadata: return false
+        case .describeAcls, .describeUserScramCredentials, .describeClientQuotas, .describeConfigs,
+            .listConfigResources:
+            // These would answer that there are none. So does the list of moves, but the doctor
+            // cannot do without it.
+            return true
+        case .deleteRecords, .createAcls, .deleteAcls, .alterClientQuotas,
+            .alterUserScramCredentials, .shareFetch, .shareAcknowledge, .describeShareGroupOffsets,
+            .alterShareGroupOffsets, .deleteShareGroupOffsets:
+            // These would answer that the cluster's feature level is too low.
+            return true
+        default:
+            // Without the rules, every right would be denied.
+            return access.isLimited
         }
-        return ![.apiVersions, .saslHandshake, .saslAuthenticate, .metadata].contains(api)
     }
 
     /// Whether the client may do something; a denial is counted, and the audit hears of it.

@@ -296,7 +296,7 @@ extension KafkaConnection {
             if api != .metadata, api != .findCoordinator { vainSearches = 0 }
             depth.begin(api)
             changes.begin(api, slot: request.slot, frame)
-            guard !request.needsMissingRules else { return request.close(.noCluster) }
+            guard !request.needsMissingMetadata else { return request.close(.noCluster) }
             reader.itemsLeft = entry.itemsMax
             // A member may have a long pattern and many partitions; the pattern is used only once.
             if api != .consumerGroupHeartbeat {

@@ -80,6 +80,21 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(arguments: [
+        TestClient.frame(.deleteRecords, 1, DeleteRecordsRequest()),
+        TestClient.frame(.createAcls, 1, CreateAclsRequest()),
+        TestClient.frame(.shareFetch, 1, ShareFetchRequest()),
+        TestClient.frame(.listConfigResources, 1, ListConfigResourcesRequest()),
+    ])
+    func `a broker without metadata does not guess an answer`(request: ByteBuffer) async throws {
+        let broker = try await TestBroker.start(answers: false)
+        let client = try await broker.client()
+        let answer = client.send(request, answers: 1)[0]
+        await #expect(throws: (any Error).self) { try await answer.get() }
+        #expect(broker.log.texts.contains { $0.contains("has to ask another") })
+        try await broker.stop()
+    }
+
     @Test func `no later answer takes the place of a request that closes its connection`()
         async throws
     {
