@@ -43,8 +43,7 @@ struct StreamKey: Hashable {
 /// One stream per direction, pair of daemons and lane; the messages of all groups share it, in
 /// frames. Messages may be lost (a full queue, a lost stream) but those of one stream are never
 /// reordered.
-/// - Thread: the event loop only, `raftStreamAcceptor` excepted. Its listener's connections must
-///   live on the same loop.
+/// - Thread: the event loop only. Its listener's connections must live on the same loop.
 public final class StreamTransport: RaftSender {
     /// The loop to which everything here belongs.
     public let eventLoop: any EventLoop

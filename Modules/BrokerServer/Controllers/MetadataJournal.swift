@@ -32,7 +32,7 @@ public final class MetadataJournal {
     private var waiting: [MetadataFrame] = []
     private var isWriting = false
     private var isPausing = false
-    /// Whether the last write failed: the file lacks something that waits no more.
+    /// Whether the last write failed: its changes are neither in the file nor in `waiting`.
     private var isFailing = false
     private var flushes: [() -> Void] = []
     /// Whether damage has hidden later changes from ``read(of:)``.
@@ -104,7 +104,7 @@ public final class MetadataJournal {
         }
     }
 
-    /// Takes what gives all metadata, with everything that was appended; nil before any is known.
+    /// Sets where new snapshots come from: the newest metadata, or nil before any are known.
     func use(_ source: @escaping () -> ClusterMetadata?) { self.source = source }
 
     /// Writes what has changed, in the order in which it did.

@@ -37,7 +37,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     var shortWaitsEnd = NIODeadline.distantPast
     /// The fetch session of this connection, if its client has begun one.
     var fetchSession: FetchSession?
-    /// How often it was told of no leader since it has asked for anything else.
+    /// How often it was told of no leader since it last asked for something else.
     var vainSearches = 0
     /// When its client is last known to have listened.
     var trust = ConnectionTrust()

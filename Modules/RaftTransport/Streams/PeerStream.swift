@@ -36,8 +36,9 @@ final class PeerStream {
     private var congestedUntil: NIODeadline?
     private var pause: TimeAmount
     private var openedAt = NIODeadline.uptimeNanoseconds(0)
-    /// Where snapshots were sent on this stream: if it is lost, their senders are told, who else
-    /// wait for `snapshotTicksMax`.
+    /// The snapshots that were sent on this stream.
+    ///
+    /// If it is lost, their senders are told, and need not wait for `snapshotTicksMax`.
     private var snapshots: [RaftGroupID: Message] = [:]
     /// At this size the list is emptied: a stream hears neither of arrivals nor of deleted groups.
     private static let snapshotsMax = 4_096
@@ -110,7 +111,7 @@ final class PeerStream {
         }
         if message.type == .snapshot {
             if snapshots.count >= Self.snapshotsMax { snapshots = [:] }
-            // The receiver counts, and not the bytes that may have arrived long ago.
+            // Only the receiver is kept: the snapshot's bytes would hold memory.
             snapshots[group] = Message(type: .snapshot, to: message.to)
         }
     }

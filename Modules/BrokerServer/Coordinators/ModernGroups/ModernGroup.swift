@@ -131,7 +131,7 @@ struct ModernGroup: Sendable {
         }
     }
 
-    /// Whether all patterns were compared with the topics.
+    /// Whether the matching topics of all its patterns are known.
     var knowsTopicsInUse: Bool { patterns.values.allSatisfy { $0.matches != nil } }
 
     /// The tombstones for all of its records.
