@@ -17,6 +17,7 @@ final class BrokerConnection: ChannelInboundHandler {
         let correlationID: Int32
         let api: ApiKey
         let version: Int16
+        let timeout: TimeAmount
         var deadline: NIODeadline
         let completion: Completion
     }
@@ -35,6 +36,8 @@ final class BrokerConnection: ChannelInboundHandler {
     let options: ClientOptions
     private var context: ChannelHandlerContext?
     private var received = ByteBuffer()
+    /// When the last bytes have come.
+    private var lastRead = NIODeadline.distantPast
     private var awaited = CircularBuffer<Awaited>()
     private var renewal = Renewal.none
     /// What waits for the next login.
@@ -119,11 +122,13 @@ final class BrokerConnection: ChannelInboundHandler {
         body(&writer, version)
         writer.setInteger(Int32(clamping: writer.count - 4), at: 0)
         let now = NIODeadline.now()
+        let timeout = timeout ?? options.requestTimeout
         let request = Awaited(
             correlationID: lastCorrelationID,
             api: api,
             version: version,
-            deadline: now + (timeout ?? options.requestTimeout),
+            timeout: timeout,
+            deadline: now + timeout,
             completion: completion
         )
         if let loginEnd, loginEnd <= now {
@@ -198,12 +203,15 @@ final class BrokerConnection: ChannelInboundHandler {
             // answers unread. That time is not the broker's.
             let delay = NIODeadline.now() - due
             if delay > .seconds(1) {
+                lastRead = min(lastRead + delay, .now())
                 for index in awaited.indices {
                     awaited[index].deadline = awaited[index].deadline + delay
                 }
             }
             guard let first = awaited.first else { return }
-            guard first.deadline > .now() else {
+            // On a slow link a long answer takes its time, and so does a long queue of requests.
+            // Another try would be no faster.
+            guard max(first.deadline, lastRead + first.timeout) > .now() else {
                 return fail(.timedOut("\(address) has not answered \(first.api)"))
             }
             watch()
@@ -229,6 +237,7 @@ final class BrokerConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        lastRead = .now()
         var bytes = unwrapInboundIn(data)
         if received.readableBytes == 0 { received = bytes } else { received.writeBuffer(&bytes) }
         takeFrames()

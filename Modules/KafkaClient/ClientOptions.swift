@@ -6,7 +6,7 @@ public struct ClientOptions: Sendable {
     public var clientID = "martlet"
     /// How long a connection may take to come up, and then the first answer on it; 5 s.
     public var connectTimeout: TimeAmount = .seconds(5)
-    /// How long an answer may take before its connection is given up; 15 s.
+    /// How long a broker that owes an answer may be silent before its connection is given up; 15 s.
     public var requestTimeout: TimeAmount = .seconds(15)
     /// How long a whole operation with its retries may take; 30 s.
     public var deadline: TimeAmount = .seconds(30)

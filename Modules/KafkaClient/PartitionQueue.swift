@@ -34,6 +34,8 @@ final class PartitionQueue {
     private var needsIdentity: Bool
     /// Whether a batch was written under `identity`.
     private var isKnownToLeader = false
+    /// The time before which no batch is late, since another one was written not long ago.
+    private var earliestDeadline = NIODeadline.distantPast
     /// Something is under way that ends with a call of `pump`.
     private var isBusy = false
     /// A batch has failed, and the others in flight are still to be answered.
@@ -244,6 +246,7 @@ final class PartitionQueue {
         switch result {
         case .success(let offset):
             isKnownToLeader = true
+            earliestDeadline = .now() + options.deliveryTimeout
             if let earlier = failed.last {
                 earlier.followers.append((batch, offset))
                 followerCount += 1
@@ -274,7 +277,7 @@ final class PartitionQueue {
             // The broker has forgotten us: it did not write the batch. Start over by another name.
             needsIdentity = true
             failed.append(batch)
-        case _ where error.isRetriable && batch.deadline > .now():
+        case _ where error.isRetriable && deadline(of: batch) > .now():
             failed.append(batch)
         default:
             if batch.sequence != nil { needsIdentity = true }
@@ -431,13 +434,18 @@ final class PartitionQueue {
 
     // MARK: Giving up
 
+    /// When a batch is not tried again any more; its wait in a queue that moves does not count.
+    private func deadline(of batch: ProduceBatch) -> NIODeadline {
+        max(batch.deadline, earliestDeadline)
+    }
+
     /// Fails what has waited for too long; the reason is for batches that were never sent.
     func expire(reason: KafkaClientError? = nil) {
         if let reason {
             for batch in waiting where batch.lastError == nil { batch.lastError = reason }
         }
         let now = NIODeadline.now()
-        while inFlight == 0, !isDraining, let first = waiting.first, first.deadline <= now {
+        while inFlight == 0, !isDraining, let first = waiting.first, deadline(of: first) <= now {
             waiting.removeFirst()
             if first.sequence != nil { needsIdentity = true }
             let error = first.lastError ?? .timedOut("no answer from the leader of \(name)")

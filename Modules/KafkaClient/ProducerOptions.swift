@@ -33,7 +33,9 @@ public struct ProducerOptions: Sendable {
     public var inFlightPerPartitionMax = 5
     /// Bytes of records that are accepted and not yet reported; 32 MiB.
     public var bufferedBytesMax = 32 << 20
-    /// How long a record may take from `append` to its report; 30 s.
+    /// For how long a record is tried; 30 s.
+    ///
+    /// The time begins with `append`, and anew whenever a batch of its partition is written.
     public var deliveryTimeout = TimeAmount.seconds(30)
     /// The ids that topics must have, by name; `zero` stands for any.
     ///
