@@ -44,7 +44,7 @@ import ToolSupport
                 from: source,
                 to: target,
                 topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
-                copiesGroups: true,
+                groupSource: source,
                 endsWhenCopied: false
             )
             let short = Duration.milliseconds(20)

@@ -98,23 +98,36 @@ struct Mirror: ToolCommand {
     }
 
     func perform() async throws {
-        let choice = TopicChoice(topics, except: except + [PositionTopic.name])
         try await other.withClient("martlet-mirror") { source in
-            try await cluster.withClient("martlet-mirror") { target in
-                var loop = try await MirrorLoop(
+            // A broker answers in order: on the same connection, each question about a group
+            // would wait until a fetch has ended.
+            let second = ClusterClient(bootstrap: try other.addresses(), options: source.options)
+            do {
+                try await copy(from: source, groupSource: groups ? second : nil)
+            } catch {
+                await second.close()
+                throw error
+            }
+            await second.close()
+        }
+    }
+
+    private func copy(from source: ClusterClient, groupSource: ClusterClient?) async throws {
+        let choice = TopicChoice(topics, except: except + [PositionTopic.name])
+        try await cluster.withClient("martlet-mirror") { target in
+            var loop = try await MirrorLoop(
+                from: source,
+                to: target,
+                topics: MirroredTopics(
                     from: source,
                     to: target,
-                    topics: MirroredTopics(
-                        from: source,
-                        to: target,
-                        choice,
-                        replicationFactor: replicationFactor
-                    ),
-                    copiesGroups: groups,
-                    endsWhenCopied: exit
-                )
-                try await loop.run()
-            }
+                    choice,
+                    replicationFactor: replicationFactor
+                ),
+                groupSource: groupSource,
+                endsWhenCopied: exit
+            )
+            try await loop.run()
         }
     }
 }

@@ -45,11 +45,12 @@ struct MirrorLoop {
     /// When it was last said how much is left.
     private var lastWord = ContinuousClock.now
 
+    /// - Parameter groupSource: asks the source about groups; nil if these are not copied.
     init(
         from source: ClusterClient,
         to target: ClusterClient,
         topics: MirroredTopics,
-        copiesGroups: Bool,
+        groupSource: ClusterClient?,
         endsWhenCopied: Bool
     ) async throws {
         let there = try await source.describe(topics: [])
@@ -65,10 +66,12 @@ struct MirrorLoop {
                 advice: "--from names the cluster that is copied, --bootstrap the one that gets it."
             )
         }
+        // It learns of all brokers now: those that were given may be gone later.
+        _ = try await groupSource?.describe(topics: [])
         self.source = source
         self.target = target
         self.topics = topics
-        groups = copiesGroups ? MirroredGroups(from: source, to: target) : nil
+        groups = groupSource.map { MirroredGroups(from: $0, to: target) }
         self.endsWhenCopied = endsWhenCopied
         notes = try await PositionTopic(in: target, sourceID: there.clusterID ?? "unknown")
         positions = try await notes.load()
