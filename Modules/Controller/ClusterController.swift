@@ -225,6 +225,7 @@ public actor ClusterController {
         guard let leaderState else { return }
         LogLines.leadershipEnded(configuration.id, leaderState.epoch, logger)
         self.leaderState = nil
+        store.leaders = LeaderTable()
         metrics.isLeader.set(0)
         metrics.reconcilerPending.set(0)
         for task in tasks.values { task.cancel() }
@@ -364,6 +365,7 @@ public actor ClusterController {
         guard let leaderState else { return }
         let now = clock.now
         for run in leaderState.tracker.silent(in: store.metadata, at: now) { markOffline(run) }
+        store.leaders = leaderState.leaders
         watchReleases()
         watchLogs()
         if leaderState.orders.hasRetryDue(at: now) { self.leaderState?.needsPlan = true }

@@ -55,6 +55,7 @@ public final class MetadataStore: Sendable {
         var disk = ClusterHealth.Disk.roomy
         var hasHangingWrites = false
         var failsToRead = false
+        var leaders = LeaderTable()
         var lastBrokerSearch: Duration?
         var configured: [InterBrokerTarget] = []
         /// Where the controllers were when this replica began.
@@ -154,6 +155,12 @@ public final class MetadataStore: Sendable {
     public var failsToRead: Bool {
         get { state.withLock { $0.failsToRead } }
         set { state.withLock { $0.failsToRead = newValue } }
+    }
+
+    /// What the leaders of partitions have reported; empty unless this controller leads.
+    public internal(set) var leaders: LeaderTable {
+        get { state.withLock { $0.leaders } }
+        set { state.withLock { $0.leaders = newValue } }
     }
 
     /// When a broker last asked who leads, by the controller's clock.

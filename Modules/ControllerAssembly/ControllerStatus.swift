@@ -19,8 +19,9 @@ final class ControllerStatus: Sendable {
         var isRemoved = false
         var writer = StuckWatch()
         var reader = StuckWatch()
-        /// What one version of the metadata says of the cluster.
+        /// What one version of the metadata, and these leaders, say of the cluster.
         var version: MetadataVersion = 0
+        var leaders = LeaderTable()
         var health = ClusterHealth()
     }
 
@@ -82,11 +83,13 @@ final class ControllerStatus: Sendable {
     /// The state of the cluster, as far as this controller knows it.
     private var health: ClusterHealth {
         let metadata = store.metadata
+        let leaders = metadata.reassignmentCount == 0 ? LeaderTable() : store.leaders
         var health = state.withLock { state in
             // Partitions are many, and seldom change.
-            if state.version != metadata.version {
+            if state.version != metadata.version || state.leaders != leaders {
                 state.version = metadata.version
-                state.health = metadata.health
+                state.leaders = leaders
+                state.health = metadata.health(knowing: leaders)
             }
             state.health.isMember = !state.isWaiting && !state.isRemoved
             return state.health

@@ -244,7 +244,10 @@ extension ClusterMetadata {
     }
 
     /// The health according to the metadata: a partition works if enough of its brokers are online.
-    public var health: ClusterHealth {
+    public var health: ClusterHealth { health(knowing: LeaderTable()) }
+
+    /// The same, with the voters that the leaders of moving partitions have reported.
+    public func health(knowing leaders: LeaderTable) -> ClusterHealth {
         var health = ClusterHealth()
         for topic in topics {
             let copiesMin = configs(of: topic).minInsyncReplicas
@@ -254,7 +257,7 @@ extension ClusterMetadata {
                 let isOneAway = info.replicas.contains { !$0.joins && !isAt($0) }
                 health.add(
                     ClusterHealth.Partition(
-                        hasLeader: info.canHaveLeader { isAt($0) },
+                        hasLeader: leaders.canHaveLeader(info) { isAt($0) },
                         lacksCopies: isOneAway || info.replicas.count { isAt($0) } < wanted,
                         refusesAcksAll: copiesMin > wanted
                     )

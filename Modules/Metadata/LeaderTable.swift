@@ -41,6 +41,19 @@ public struct LeaderTable: Equatable, Sendable {
         return position < all.count && all[position].group == group ? all[position] : nil
     }
 
+    /// The replicas that vote; during a move their leader knows that better than the metadata.
+    public func voters(of info: PartitionInfo) -> [ReplicaInfo] {
+        guard info.reassignment != nil, let reported = leader(of: info.group)?.lagging?.voters
+        else { return info.presumedVoters }
+        return info.replicas.filter { reported.contains($0.node) }
+    }
+
+    /// Whether a majority of a partition's voters is online.
+    public func canHaveLeader(_ info: PartitionInfo, isLive: (ReplicaInfo) -> Bool) -> Bool {
+        let voters = voters(of: info)
+        return voters.count(where: isLive) > voters.count / 2
+    }
+
     /// Forgets a group, because it was deleted.
     public mutating func forget(_ group: RaftGroupID) {
         let position = all.firstPosition { $0.group >= group }

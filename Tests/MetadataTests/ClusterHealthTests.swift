@@ -220,6 +220,20 @@ import Testing
         #expect(cluster.metadata.health.withoutLeader == 1)
     }
 
+    @Test func `during a move the voters count that the leader has reported`() throws {
+        for lost: BrokerID in [1, 2] {
+            var cluster = Cluster.withBrokers(2)
+            let group = try cluster.createTopic("single", 1, [[1]]).partitions[0].group
+            cluster.apply(.reassignPartition(PartitionReassignment(group: group, brokers: [2])))
+            let move = try #require(cluster.metadata.partition(group)?.info.reassignment)
+            let told = LaggingCopies(revision: 1, nodes: [], voters: move.target)
+            var leaders = LeaderTable()
+            leaders.take(LeaderReport(group: group, term: 2, node: move.target[0], lagging: told))
+            try cluster.lose(lost)
+            #expect(cluster.metadata.health(knowing: leaders).withoutLeader == (lost == 2 ? 1 : 0))
+        }
+    }
+
     @Test func `a broker with another directory has lost its copies`() throws {
         var cluster = Cluster.withBrokers(1)
         try cluster.createTopic("single", 1, [[1]])

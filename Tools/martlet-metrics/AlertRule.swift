@@ -36,12 +36,13 @@ struct AlertRule {
 
     /// The highest number that a daemon tells of the cluster, in PromQL.
     ///
-    /// A controller that is cut off or removed goes on telling what it has heard last. So it counts
-    /// only while no controller leads, when none knows better.
+    /// A controller that is cut off or removed goes on telling what it has heard last, and one that
+    /// follows does not know who votes during a move. So they count only while no controller leads.
     static func highest(_ series: String) -> String {
         """
         max(\(series) unless ignoring (kind, state) \
-        (\(MetricName.troubles.text){kind="left_out"} > 0 \
+        ((\(MetricName.troubles.text){kind="left_out"} > 0 \
+        or \(MetricName.controllerLeader.text) == 0) \
         and on () \(MetricName.controllerLeader.text) > 0))
         """
     }

@@ -273,18 +273,9 @@ extension MetadataCache {
         leaders.leader(of: group)?.lagging?.nodes ?? []
     }
 
-    /// The replicas that vote; during a move their leader knows that better than the metadata.
-    private func voters(of partition: PartitionInfo) -> [ReplicaInfo] {
-        guard partition.reassignment != nil,
-            let reported = leaders.leader(of: partition.group)?.lagging?.voters
-        else { return partition.presumedVoters }
-        return partition.replicas.filter { reported.contains($0.node) }
-    }
-
     /// Whether a majority of a partition's voters is online.
     func canHaveLeader(_ partition: PartitionInfo) -> Bool {
-        let voters = voters(of: partition)
-        return voters.count { isAt($0) } > voters.count / 2
+        leaders.canHaveLeader(partition) { isAt($0) }
     }
 
     /// The voters that are online, and that their leader has not reported as lagging.
@@ -292,7 +283,7 @@ extension MetadataCache {
     /// - Parameter leader: who leads now. The report may still be that of a former leader.
     func inSyncNodes(of partition: PartitionInfo, leader: NodeID?) -> [NodeID] {
         let lagging = laggingNodes(of: partition.group)
-        return voters(of: partition)
+        return leaders.voters(of: partition)
             .filter { isAt($0) && ($0.node == leader || !lagging.contains($0.node)) }.map(\.node)
     }
 

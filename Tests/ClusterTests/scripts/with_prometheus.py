@@ -118,6 +118,8 @@ HEALTHY = {
     f"martlet_controller_leader{{{PLACE}}}": "1x60",
     f'martlet_brokers{{{PLACE},state="offline"}}': "0x60",
     f'martlet_brokers{{{PLACE},state="online"}}': "3x60",
+    'martlet_controller_leader{instance="follower"}': "0x60",
+    'martlet_partitions_without_leader{instance="follower"}': "1x60",
     'martlet_controller_leader{instance="new"}': "0x60",
     'martlet_brokers{instance="new",state="online"}': "0x60",
     f"martlet_disk_state{{{PLACE}}}": "0x60",
