@@ -304,6 +304,10 @@ extension ClusterController {
             }
             if leaderState?.leaders.take(leader) == true {
                 leaderState?.pushes.leaderChanged(report.group)
+                // A replica in a missing directory may have waited for this report.
+                if info.reassignment != nil, info.desired.contains(where: { !metadata.isAt($0) }) {
+                    leaderState?.needsPlan = true
+                }
             }
         }
         for report in request.members { handle(report, from: id) }

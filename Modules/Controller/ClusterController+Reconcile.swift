@@ -23,7 +23,8 @@ extension ClusterController {
             store.metadata,
             acceptedCopies: leaderState.acceptedCopies,
             awaited: leaderState.awaited.ids,
-            formerTerms: leaderState.formerTerms
+            formerTerms: leaderState.formerTerms,
+            leaders: leaderState.leaders
         ) { leaderState.tracker.report(of: $0) }
         self.leaderState?.orders.forgetFailures(besides: plan)
         logMissing(plan.missing)

@@ -34,6 +34,7 @@ struct ReconcilePlan: Equatable {
     private let acceptedCopies: [DirectoryID: SessionID]
     private let awaited: Set<DirectoryID>
     private let formerTerms: FormerTerms
+    private let leaders: LeaderTable
 
     /// Compares the brokers' reports with the metadata.
     ///
@@ -42,16 +43,19 @@ struct ReconcilePlan: Equatable {
     ///     with the sessions of the brokers that run on them.
     ///   - awaited: missing data directories whose replicas are not replaced yet.
     ///   - formerTerms: how far the terms of deleted topics have come.
+    ///   - leaders: what the leaders of partitions have reported.
     init(
         _ metadata: ClusterMetadata,
         acceptedCopies: [DirectoryID: SessionID] = [:],
         awaited: Set<DirectoryID> = [],
         formerTerms: FormerTerms = FormerTerms(),
+        leaders: LeaderTable = LeaderTable(),
         report: (BrokerID) -> HostedReport?
     ) {
         self.acceptedCopies = acceptedCopies
         self.awaited = awaited
         self.formerTerms = formerTerms
+        self.leaders = leaders
         var reports: [BrokerID: HostedReport] = [:]
         for broker in metadata.onlineBrokers { reports[broker.id] = report(broker.id) }
         for topic in metadata.topics {
@@ -131,7 +135,14 @@ struct ReconcilePlan: Equatable {
         let directory = replica.directoryID
         if broker.has(directory) { return info.predecessor(of: replica, on: broker) != nil }
         guard broker.misses(directory) else { return true }
-        return !awaited.contains(directory) && info.canHaveLeader { metadata.isAt($0) }
+        guard !awaited.contains(directory) else { return false }
+        if info.reassignment != nil {
+            // The group may have dropped its old replicas without the controllers hearing of it.
+            guard let node = leaders.leader(of: info.group)?.node, let leader = info.replica(node),
+                metadata.isAt(leader)
+            else { return false }
+        }
+        return leaders.canHaveLeader(info) { metadata.isAt($0) }
     }
 
     /// Whether the data of a deleted partition may lie in a directory that its broker misses.

@@ -86,6 +86,28 @@ import Testing
         )
     }
 
+    @Test func `a copy of a moving partition is waited for until another one leads`() async throws {
+        let world = try await started()
+        func report(leader id: Int32, term: Term) async throws {
+            let report = LeaderReport(
+                group: 1002,
+                term: term,
+                node: NodeID(owner: id, incarnation: 1)
+            )
+            let request = ReportLeadersRequest(session: session(1), leaders: [report])
+            _ = try await world.controller.reportLeaders(request, of: BrokerID(id))
+        }
+        let move = PartitionReassignment(group: 1002, brokers: [2])
+        _ = try await world.log.propose(.reassignPartition(move))
+        try await report(leader: 2, term: 7)
+        _ = try await loseDirectory(world)
+        try await waitInVain(world)
+        #expect(replaced(world).isEmpty, "it may be the only voter by now")
+        try await report(leader: 1, term: 8)
+        try await world.settle { !replaced(world).isEmpty }
+        #expect(world.log.store.leaders.leader(of: 1002)?.term == 8)
+    }
+
     @Test func `one that comes back in time costs nothing`() async throws {
         let world = try await started()
         let found = try await loseDirectory(world)
