@@ -76,7 +76,7 @@ extension LogWriter {
             return
         }
         checkpointSequence += 1
-        referencedBytes = 0
+        (referencedBytes, hasOldLogs) = (0, false)
         let isLast = closing != nil && backlog.isEmpty && queue.withLock { $0.items.isEmpty }
         // Whatever may still come goes into the next file. So the next start finds no place where a
         // bad sector could hide a frame.

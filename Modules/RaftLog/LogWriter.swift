@@ -159,6 +159,9 @@ final class LogWriter: @unchecked Sendable {
     var tombstones: [GroupIdentity] = []
     var checkpointSequence: UInt64
     var isCheckpointing = false
+    /// Whether snapshots have replaced logs since the last checkpoint began: their files need the
+    /// next one.
+    var hasOldLogs = false
     /// Whether the next start would not notice that the newest file is gone: no checkpoint points
     /// into it yet.
     var isFileUnknown = false
