@@ -47,7 +47,7 @@ extension LogWriter {
             // If the log begins later by now, this frame or one before it says so; and it does not
             // begin there if something else has come first.
             let isDue = store.framedSnapshot <= place.index && store.state.start == place
-            let record = WALRecord.prefixTruncated(place, hasBase: store.state.hasBase)
+            let record = WALRecord.prefixTruncated(place, hasBase: framedBase(of: store) != nil)
             let controls = isDue ? [record] : []
             item.change = .writes([GroupWrite(group: group, controls: controls)])
         case .close:
@@ -57,6 +57,15 @@ extension LogWriter {
             shortage = []
             item = WriteItem(change: .writes([]), completion: { _ in })
         }
+    }
+
+    /// Where a group's base ends after the frame that is being built; nil if it has none then.
+    private func framedBase(of store: GroupStore) -> LogPoint? {
+        var state = store.state
+        for part in framed where part.store === store {
+            for record in part.records { state.apply(record) }
+        }
+        return state.hasBase ? state.start : nil
     }
 
     private func refuse(_ item: inout WriteItem, _ error: RaftLogError) {
@@ -97,7 +106,7 @@ extension LogWriter {
         // A leader's snapshot may have replaced the log meanwhile, perhaps in this very frame.
         let newest = max(store.framedSnapshot, store.state.start.index)
         // At the same place it may only lose what was left before it.
-        let isNew = place.index > newest || (store.state.hasBase && place == store.state.start)
+        let isNew = place.index > newest || place == framedBase(of: store)
         guard isNew, place.index >= newest, beginning.former.map({ $0.index == newest }) ?? true
         else {
             item.change = .writes([])

@@ -1,6 +1,7 @@
 import Disk
 import Model
 import Raft
+import Synchronization
 import Testing
 
 @testable import RaftLog
@@ -31,5 +32,32 @@ import Testing
             let store = try #require(harness.directory.writer.store(of: log.identity.group))
             #expect(try harness.files.list(store.directory) == [SnapshotFile.name(9)])
         }
+    }
+
+    @Test(arguments: [false, true])
+    func `a trim right behind a cleaning leaves no base`(sharesFrame: Bool) throws {
+        let harness = try CleaningTests.fill()
+        let (directory, log) = (harness.directory, try #require(harness.groups[1001]))
+        directory.clean(1001, upTo: log.lastIndex, by: NewestOfKeys()) { _ in }
+        harness.runWriters()
+        while harness.reader.runOne() {}
+        // The cleaning waits for its first frame.
+        let trim = { @Sendable [reader = harness.reader, last = log.lastIndex] in
+            directory.trim(1001, below: 30, upTo: last) { _ in }
+            while reader.runOne() {}
+        }
+        if sharesFrame {
+            trim()
+        } else {
+            // Then the trim is queued after that frame, but before the second one.
+            let item = WriteItem(change: .writes([])) { _ in trim() }
+            directory.writer.queue.withLock { $0.items.insert(item, at: 0) }
+        }
+        harness.run()
+        #expect(try CleaningTests.names(harness).filter { $0.hasSuffix(".base") } == [])
+        harness.files.restart(after: .everythingUnsynced)
+        let again = try Harness(harness.files)
+        #expect(again.groups[1001]?.logStartOffset == 30)
+        #expect(try again.readRecords().count == 1)
     }
 }
