@@ -26,7 +26,10 @@ extension Recovery {
         let hasDirectory = try files.has(.directory, at: path)
         if folded.wasAway, hasDirectory { state.segments += try laterSegments(of: folded, path) }
         var firsts = state.segments.filter { $0 <= trusted && trusted > state.start.index }[...]
-        guard hasDirectory || firsts.isEmpty else {
+        // All records may be in the base. If an only copy went on in a new directory, the old one
+        // could not be put back.
+        let isOnlyBase = state.hasBase && state.hasNoOtherVoter && folded.entries.isEmpty
+        guard hasDirectory || (firsts.isEmpty && !isOnlyBase) else {
             throw .damaged(path: path, reason: FoldedGroup.missingDirectory)
         }
         var segments: [Segment] = []

@@ -60,4 +60,21 @@ import Testing
         #expect(again.groups[1001]?.logStartOffset == 30)
         #expect(try again.readRecords().count == 1)
     }
+
+    @Test func `an only copy with nothing but a base waits for its missing directory`() throws {
+        let harness = try Harness()
+        try harness.fillKeyed(segments: 2, harness.create(1001, isAlone: true))
+        _ = try harness.clean()
+        let records = try harness.readRecords()
+        let path = try #require(harness.directory.writer.store(of: 1001)).directory
+        try harness.close()
+        try harness.files.rename(path, to: "/away")
+        let without = try Harness(harness.files)
+        #expect(without.groups[1001]?.isSuspect == true)
+        try without.close()
+        try harness.files.rename("/away", to: path)
+        let again = try Harness(harness.files)
+        #expect(again.groups[1001]?.isSuspect == false)
+        #expect(try again.readRecords() == records)
+    }
 }
