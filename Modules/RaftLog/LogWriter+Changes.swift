@@ -274,7 +274,8 @@ extension LogWriter {
         let (files, root, cache) = (files, root, cache)
         let opened = "\(store.directory)/"
         do throws(DiskError) { try files.rename(store.directory, to: grave) } catch {
-            guard error.isOutOfRoom else { throw error }
+            // Somebody may have removed it by hand.
+            guard error.isOutOfRoom || error.isMissing else { throw error }
             // Even a name may need room; the files themselves make some.
             try Recovery.removeTree(store.directory, files)
         }

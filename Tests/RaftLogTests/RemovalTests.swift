@@ -77,4 +77,17 @@ import Testing
         #expect(again.groups[1001]?.isSuspect == false)
         #expect(try again.readRecords() == records)
     }
+
+    @Test func `a group can be deleted after its directory was removed`() throws {
+        let harness = try Harness()
+        try harness.append(harness.create(1001), term: 1, [makeBatch()])
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        try Recovery.removeTree(store.directory, harness.files)
+        harness.groups[1001] = nil
+        harness.directory.delete(1001) { _ in }
+        harness.run()
+        #expect(harness.failure.value == nil)
+        try harness.close()
+        #expect(try Harness(harness.files).groups.isEmpty)
+    }
 }
