@@ -131,10 +131,10 @@ final class Cleaning: @unchecked Sendable {
             let now = directory.segments(store)
             guard now.view.start == start else { return .finish }
             reader = now
-            // Without it nothing comes of all that follows.
+            // Fails at once if the old base is damaged as a whole.
             if let base = reader.view.base { try reader.readBase(base) { _ in } }
             let first = try firstUnlearnt()
-            // What the old base has yet to be learnt of needs no new beginning.
+            // A base with keys that were not learnt is cleaned again, even without a new beginning.
             let isLearnt = reader.view.base.map { first > $0.view.written.index } ?? true
             let newest = try place(before: applied + 1)
             guard let newest = newest ?? (isLearnt ? nil : start) else { return .finish }

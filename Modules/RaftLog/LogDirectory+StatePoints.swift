@@ -35,7 +35,7 @@ extension LogDirectory {
         guard let store = writer.store(of: group) else {
             return completion(.failure(.unknownGroup(group)))
         }
-        // Old ones have ended without a command.
+        // Segments of older releases have ended without a command.
         let endsSegment =
             row.flags.contains(.endsSegment) || segmentEnds(of: group).contains(row.index)
         let files = endsSegment ? statePoints(store) : statePoints(store).recent

@@ -14,7 +14,7 @@ extension LogWriter {
     func writeFrame() throws(DiskError) -> Bool {
         if shortage.contains(.log) { shortage.remove(.log) }
         guard let file = try openFile() else { return false }
-        // One that found no room is written as it was.
+        // A frame that found no room is written as it was.
         if frame.isEmpty {
             let left = bytesLeft(in: file)
             chooseReferences()

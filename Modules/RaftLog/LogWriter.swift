@@ -22,7 +22,7 @@ struct WriteItem: Sendable {
 
     var change: Change
     var completion: Completion
-    /// So long an entry must fit into the write-ahead log before this counts as done; bytes.
+    /// This counts as done only when an entry of so many bytes fits into the write-ahead log.
     var bytesWanted = 0
 
     /// The group whose files it lets go, all or the oldest ones, also if it was turned into a write
@@ -165,7 +165,7 @@ final class LogWriter: @unchecked Sendable {
     /// Whether the next start would not notice that the newest file is gone: no checkpoint points
     /// into it yet.
     var isFileUnknown = false
-    /// The last one that became durable since the start.
+    /// The last checkpoint that became durable since the start.
     var durableCheckpoint: UInt64 = 0
     /// Groups with files that it has let go, while another one keeps them from being removed.
     var uncleared: [GroupStore] = []

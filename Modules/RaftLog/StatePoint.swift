@@ -24,7 +24,7 @@ public struct StatePoint: Equatable, Sendable {
 /// They are written without a sync. What a crash has left of one shows by its checksums, and the
 /// one before it counts. Only that with which the log begins is durable, and those behind damage.
 ///
-/// - Thread: the readers', or the one that opens the directory; the calls block.
+/// - Thread: the housekeeper's, or the one that opens the directory; the calls block.
 struct StatePointFiles {
     let directory: String
     let identity: GroupIdentity

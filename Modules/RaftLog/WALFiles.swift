@@ -12,7 +12,7 @@ struct WALFile {
 /// The write-ahead log's files: the one that is written, full ones, free ones, and the making of
 /// new ones.
 ///
-/// - Thread: the writer's only; new files are zeroed on the reader's.
+/// - Thread: the writer's only; new files are zeroed on the housekeeper's.
 /// - Invariant: a file is filled with zeros before its first use; then it is renamed and
 ///   overwritten. One that was never filled, or was emptied to make room, is filled again.
 final class WALFiles {
@@ -129,7 +129,7 @@ final class WALFiles {
         return free.isEmpty && full.count + free.count + (current ? 1 : 0) < countMax
     }
 
-    /// Begins to make a file: its path and size for the reader's job.
+    /// Begins to make a file: its path and size for the housekeeper's job.
     func beginSpare(for needed: UInt64) throws(DiskError) -> (path: String, bytes: UInt64) {
         let path = try nextSparePath()
         sparePath = path
