@@ -62,6 +62,27 @@ final class BaseFetch {
     }
 }
 
+/// A piece that may still be on its way, and is not sent again for a while.
+///
+/// Its receiver asks again every second. If each question were answered, a slow link would carry
+/// little else than the same piece.
+struct SentPiece {
+    /// Where it begins, as the question has named it.
+    let start: LogIndex
+    /// The tick from which it counts as lost.
+    let lostAt: UInt64
+
+    /// A slow link carries so much of it in a tick: 1 MiB in about 20 seconds.
+    private static let bytesPerTick = 5 << 10
+    /// The longest wait: 2 minutes, far less than the receiver waits for a leader.
+    private static let ticksMax = 1_200
+
+    init(start: LogIndex, bytes: Int, at tick: UInt64) {
+        self.start = start
+        lostAt = tick + UInt64(min(bytes / Self.bytesPerTick, Self.ticksMax))
+    }
+}
+
 /// What replicas say to each other about the records before their logs.
 ///
 /// Like ``RepairMessage``, these are messages that Raft knows and that mean nothing to it. They are

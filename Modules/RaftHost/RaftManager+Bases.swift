@@ -287,6 +287,7 @@ extension RaftManager {
             return scheduleFlush()
         }
         guard from < below, below <= UInt64(replica.highWatermark.rawValue),
+            !replica.isPieceUnderWay(for: question),
             sender?.takesCatchUp(to: question.from.owner) ?? false
         else { return }
         let bound = NIOLoopBound((self, replica), eventLoop: eventLoop)
@@ -313,6 +314,7 @@ extension RaftManager {
                     var answer = BaseMessage.answer(bytes, to: question, from: replica)
                     answer.commit = LogIndex(UInt64(copied.learntEnd.rawValue))
                     manager.sender?.send(replica.id, answer, chain: copied.mark, on: .catchUp)
+                    replica.sentPiece(bytes: bytes.count, for: question)
                     manager.metrics.catchUpBytes.add(bytes.count)
                     manager.scheduleFlush()
                 case .failure(let error):
@@ -364,6 +366,25 @@ extension Replica {
         for place in sentSnapshots.indices where sentSnapshots[place].node == node {
             sentSnapshots[place].ticksLeft = manager.options.snapshotTicksMax
         }
+    }
+
+    /// Notes that a piece goes out to a replica whose snapshot waits for it.
+    fileprivate func sentPiece(bytes: Int, for question: Message) {
+        guard let place = placeOfSnapshot(for: question) else { return }
+        let piece = SentPiece(start: question.index, bytes: bytes, at: manager.ticks)
+        sentSnapshots[place].piece = piece
+    }
+
+    /// Whether the answer to the same question may still arrive.
+    fileprivate func isPieceUnderWay(for question: Message) -> Bool {
+        guard let place = placeOfSnapshot(for: question), let piece = sentSnapshots[place].piece
+        else { return false }
+        return piece.start == question.index && manager.ticks < piece.lostAt
+    }
+
+    private func placeOfSnapshot(for question: Message) -> Int? {
+        // A replica that mends damage changes its source, and drops the former one's answers.
+        question.commit == 0 ? nil : sentSnapshots.firstIndex { $0.node == question.from }
     }
 
     /// Has a newer snapshot sent in the place of one that is of no use any more.

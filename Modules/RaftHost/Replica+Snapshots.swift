@@ -10,6 +10,8 @@ extension Replica {
     struct SentSnapshot {
         let node: NodeID
         var ticksLeft: Int
+        /// The last piece of the records before the log that was sent for it.
+        var piece: SentPiece?
     }
 
     /// So long no further snapshot is taken when one could not be saved.

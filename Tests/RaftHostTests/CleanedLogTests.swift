@@ -27,7 +27,7 @@ import Testing
     }
 
     /// Four hosts; the first three have a group of forty records, whose leader has cleaned its log.
-    private func started(
+    func started(
         catchUpBytesPerTick: Int = 1 << 20,
         voters: Int = 3,
         isCleaned: Bool = true
@@ -47,7 +47,7 @@ import Testing
         return (cluster, host)
     }
 
-    private func addSegment(_ cluster: HostCluster, _ host: HostCluster.Host) throws {
+    func addSegment(_ cluster: HostCluster, _ host: HostCluster.Host) throws {
         let leader = try #require(cluster.replica(host))
         for _ in 0..<10 { leader.propose(batch("record"), .committed) { _ in } }
         var isDone = false
@@ -57,7 +57,7 @@ import Testing
         _ = cluster.run(ticks: 2) { false }
     }
 
-    private func clean(
+    func clean(
         _ cluster: HostCluster,
         _ host: HostCluster.Host,
         leavingEvery step: Int64 = 3
@@ -100,8 +100,7 @@ import Testing
         return offsets
     }
 
-    private func join(_ cluster: HostCluster, _ leader: HostCluster.Host) throws -> HostCluster.Host
-    {
+    func join(_ cluster: HostCluster, _ leader: HostCluster.Host) throws -> HostCluster.Host {
         let newcomer = cluster.hosts[3]
         cluster.startReplica(on: newcomer, members: cluster.hosts, join: true)
         let change = ConfChange(changes: [.init(.addLearnerNode, newcomer.node)])
@@ -109,7 +108,7 @@ import Testing
         return newcomer
     }
 
-    private func hasAll(
+    func hasAll(
         _ cluster: HostCluster,
         _ newcomer: HostCluster.Host,
         of leader: HostCluster.Host,
