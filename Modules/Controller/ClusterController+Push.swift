@@ -26,7 +26,7 @@ extension ClusterController {
             let communicator = communicator(
                 leaderState,
                 to: caller,
-                limit: configuration.pushTimeout
+                limit: push.timeout(short: configuration.pushTimeout)
             )
             startTask { controller in
                 let answer: MetadataChangedResponse?

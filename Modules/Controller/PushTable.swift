@@ -75,6 +75,13 @@ struct PushTable {
     struct Push: Equatable {
         var request: MetadataChangedRequest
         var revision: UInt64
+
+        /// How long it may take, given the time for a short push.
+        ///
+        /// After a failure all its leaders are sent again, so they must get through a slow link.
+        func timeout(short: Duration) -> Duration {
+            short * min(1 + request.leaders.count / 500, 10)
+        }
     }
 
     /// Begins the next push to a broker; nil if the broker needs none or has to wait.
