@@ -5,7 +5,9 @@ import Model
 import NIOCore
 import Testing
 
-/// Work that goes on slowly is not given up. The pauses here are the slow link.
+/// Work that goes on slowly is not given up.
+///
+/// The pauses here are the slow link.
 @Suite(.timeLimit(.minutes(1))) struct SlowLinkTests {
     private static let values = (0..<40).map { "value \($0)" }
 
