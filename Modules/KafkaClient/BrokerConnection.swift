@@ -71,6 +71,12 @@ final class BrokerConnection: ChannelInboundHandler {
     /// How many requests have no answer yet.
     var inFlight: Int { awaited.count }
 
+    /// The correlation id of a fetch whose answer has come in part.
+    var arrivingFetch: Int32? {
+        guard received.readableBytes > 0, let first = awaited.first else { return nil }
+        return first.api == .fetch ? first.correlationID : nil
+    }
+
     // MARK: Sending
 
     /// The version to speak for an API; nil if there is none that both sides know.

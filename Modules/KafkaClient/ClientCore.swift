@@ -115,6 +115,11 @@ final class ClientCore {
     /// Whether any connection is open.
     var isConnected: Bool { links.keys.contains { openConnection(to: $0) != nil } }
 
+    /// The correlation ids of the fetches whose answers have come in part.
+    var arrivingFetches: [Address: Int32] {
+        links.keys.reduce(into: [:]) { $0[$1] = openConnection(to: $1)?.arrivingFetch }
+    }
+
     /// The addresses that were given or learned, in the order in which they are called.
     private var addressesToTry: [Address] {
         var addresses = bootstrap

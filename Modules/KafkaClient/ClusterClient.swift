@@ -54,6 +54,24 @@ public final class ClusterClient: Sendable {
         }
     }
 
+    /// Waits until the answers to fetches that have come in part are handled, or given up.
+    ///
+    /// On a slow link one answer takes minutes: call this before you say that nothing comes.
+    /// Answers that begin later are not waited for, since they may be empty for ever.
+    ///
+    /// - Returns: whether there was such an answer. A task that is cancelled waits no longer.
+    @discardableResult
+    public func waitForArrivingRecords() async -> Bool {
+        var left: [Address: Int32] = await onLoop { core, done in done(core.arrivingFetches) }
+        guard !left.isEmpty else { return false }
+        while !left.isEmpty, !Task.isCancelled {
+            try? await Task.sleep(for: .milliseconds(50))
+            let now: [Address: Int32] = await onLoop { core, done in done(core.arrivingFetches) }
+            left = left.filter { now[$0.key] == $0.value }
+        }
+        return true
+    }
+
     /// Runs `body` on the event loop and waits until it calls `done`.
     func onLoop<T: Sendable>(
         _ body: @escaping @Sendable (ClientCore, @escaping @Sendable (T) -> Void) -> Void

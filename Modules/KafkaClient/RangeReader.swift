@@ -53,6 +53,8 @@ extension ClusterClient {
             let count = reading.batchCount
             if count != seen { (seen, since) = (count, .now) }
             if since.duration(to: .now) > patience {
+                await waitForArrivingRecords()
+                guard reading.batchCount == seen, !Task.isCancelled else { continue }
                 // With several copies, brokers hope for a repair and never call records corrupt.
                 if !stopsAtDamage { reading.leaveOut(await consumer.unreadable()) }
                 reading.giveUp()

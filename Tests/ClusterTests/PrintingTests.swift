@@ -24,4 +24,14 @@ import Testing
         let failure = await printing.finished()
         #expect(failure as? KafkaClientError == .timedOut("t-1 brings nothing more"))
     }
+
+    @Test func `it waits for records that are on their way`() async throws {
+        let format = try RecordFormat("")
+        let printing = Printing(format: format, limit: nil, ends: [done: 1], isCommittedOnly: true)
+        let bytes = RecordBatchBuilder.single(key: nil, value: [1], timestamp: 1)
+        let batch = try FetchedBatch(bytes, of: done, from: 0)
+        try await printing.giveUpWhenNothingComes(for: .zero) { printing.take(.batch(batch)) }
+        let failure = await printing.finished()
+        #expect(failure == nil)
+    }
 }

@@ -52,6 +52,8 @@ final class FakeBroker: Sendable {
         var mischief: (ApiKey, Int) -> Mischief = { _, _ in .none }
         /// Whether answers wait until they are released.
         var holdsAnswers = false
+        /// So many bytes of such an answer are sent at once.
+        var bytesBeforeHold = 0
         var heldAnswers: [() -> Void] = []
         /// The broker whose machine is gone: it answers nothing and closes nothing.
         var silentBroker: Int32?

@@ -37,7 +37,12 @@ final class FakeConnection: ChannelInboundHandler {
                 guard let answer = try answer(frame) else { continue }
                 let channel = context.channel
                 if state.holdsAnswers {
-                    state.heldAnswers.append { channel.writeAndFlush(answer, promise: nil) }
+                    var rest = answer
+                    let count = state.bytesBeforeHold
+                    if count > 0, let first = rest.readSlice(length: count) {
+                        channel.writeAndFlush(first, promise: nil)
+                    }
+                    state.heldAnswers.append { [rest] in channel.writeAndFlush(rest, promise: nil) }
                 } else {
                     channel.writeAndFlush(answer, promise: nil)
                 }

@@ -31,6 +31,27 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a range is not given up while its records arrive`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: .seconds(2))
+        try await ClusterClientTests.send(["a"], over: client)
+        await broker.with { state in
+            state.bytesBeforeHold = 10
+            state.mischief = { [unowned state] api, number in
+                state.holdsAnswers = api == .fetch && number == 1
+                return .none
+            }
+        }
+        let reading = Task { try await client.read([PartitionName("orders", 0): 0..<1]) { _ in } }
+        try await Task.sleep(for: .seconds(3))
+        await broker.with { state in
+            state.mischief = { _, _ in .none }
+            state.releaseAnswers()
+        }
+        #expect(try await reading.value.isEmpty)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a connection is kept as long as answers come`() async throws {
         // A produce request gets two seconds more; all answers together take four.
         let (broker, client) = try await ClusterClientTests.setUp(requestTimeout: .seconds(1))

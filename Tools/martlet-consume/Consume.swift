@@ -148,7 +148,11 @@ struct Consume: ToolCommand {
                 printing.take($0)
             }
             let patience = Duration.seconds(cluster.timeout)
-            let watch = Task { try await printing.giveUpWhenNothingComes(for: patience) }
+            let watch = Task {
+                try await printing.giveUpWhenNothingComes(for: patience) {
+                    await client.waitForArrivingRecords()
+                }
+            }
             let reader = Task {
                 try await waitUntilNobodyReads()
                 printing.stop()

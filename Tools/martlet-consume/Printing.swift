@@ -182,11 +182,17 @@ final class Printing: Sendable {
     /// Ends with a failure when the partitions stay short of their ends, if they have any.
     ///
     /// A consumer waits for ever for a leader that has died, or a topic that was deleted.
-    func giveUpWhenNothingComes(for patience: Duration) async throws {
+    ///
+    /// `lastWait` returns when the records that are on their way have come.
+    func giveUpWhenNothingComes(
+        for patience: Duration,
+        lastWait: () async -> Void = {}
+    ) async throws {
         while let name = state.withLock({ $0.ends?.keys.first }) {
             let count = state.withLock { $0.batchCount }
             // In steps: the clock goes on after Ctrl-Z, and that uses up only one of them.
             for _ in 0..<20 { try await Task.sleep(for: patience / 20) }
+            if state.withLock({ $0.batchCount == count }) { await lastWait() }
             guard state.withLock({ $0.batchCount == count && $0.ends?[name] != nil }) else {
                 continue
             }

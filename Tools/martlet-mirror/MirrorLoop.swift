@@ -299,7 +299,7 @@ struct MirrorLoop {
         var (lastLook, lastGroups, lastNote) = (
             ContinuousClock.now, ContinuousClock.now, ContinuousClock.now
         )
-        var (lag, lastMove) = (session.lag(to: ends), ContinuousClock.now)
+        var (lag, lastMove, hasWaited) = (session.lag(to: ends), ContinuousClock.now, false)
         var mark = SeenEnds(ends: ends, time: .now)
         let leaders = LeaderWatch(of: found.partitions, in: source, say: say)
         // Beside the loop: the wait for a silent leader would hold up the offsets of groups.
@@ -317,13 +317,17 @@ struct MirrorLoop {
             if endsWhenCopied {
                 let now = session.lag(to: ends)
                 if now == 0 { return nil }
-                if now != lag { (lag, lastMove) = (now, .now) }
+                if now != lag { (lag, lastMove, hasWaited) = (now, .now, false) }
                 let patience = Duration.nanoseconds(source.options.deadline.nanoseconds)
-                guard lastMove.duration(to: .now) < patience else {
-                    throw KafkaClientError.timedOut(
-                        "nothing comes, with \(Words.count(Int(now), "offset")) left; a "
-                            + "transaction may be open there"
-                    )
+                if lastMove.duration(to: .now) >= patience {
+                    guard !hasWaited, await source.waitForArrivingRecords() else {
+                        throw KafkaClientError.timedOut(
+                            "nothing comes, with \(Words.count(Int(now), "offset")) left; a "
+                                + "transaction may be open there"
+                        )
+                    }
+                    // They count only when they are written here, which takes time, too.
+                    (lastMove, hasWaited) = (.now, true)
                 }
             }
             if lastNote.duration(to: .now) > pauses.note {
