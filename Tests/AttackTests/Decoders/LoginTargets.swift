@@ -36,12 +36,17 @@ extension FuzzTarget {
         .map { ScramServer($0, Samples.credential) }
 
     /// Rules with the keys of the seeds.
-    private static let rules = try? TokenRules(
-        issuer: "i",
-        audience: "a",
-        principalClaim: "sub",
-        keys: TokenKeys(json: Array(issuerKeys.utf8))
-    )
+    ///
+    /// They are not kept: Swift stores the case of a key in spare bits of a pointer, so the
+    /// sanitizer would not find that pointer, and report a leak.
+    private static var rules: TokenRules? {
+        try? TokenRules(
+            issuer: "i",
+            audience: "a",
+            principalClaim: "sub",
+            keys: TokenKeys(json: Array(issuerKeys.utf8))
+        )
+    }
 
     /// The keys of somebody who issues tokens.
     private static let issuerKeys = """
