@@ -156,11 +156,12 @@ extension ReassignmentStep {
         if let learner = group.members.learners.first(where: { !membership.hasCaughtUp($0) }) {
             return .change([ConfChangeSingle(.removeNode, learner)])
         }
-        // The metadata say who runs: a new leader has not heard all members yet.
-        let couldBeRepaired = info.removing.contains {
-            membership.all.contains($0.node) && group.isAt($0) && group.hasRoom($0.node)
-        }
-        guard couldBeRepaired else { return nil }
+        let leaving = info.removing.filter { membership.all.contains($0.node) }
+        // A new leader has not heard all members yet, and the metadata learn late who is back.
+        let running = leaving.filter { group.isAt($0) || membership.isActive($0.node) }
+        // If none runs, a removal would wait in the log, and take effect as soon as one is back.
+        let sources = running.isEmpty ? leaving : running
+        guard sources.contains(where: { group.hasRoom($0.node) }) else { return nil }
         if only == group.own { return .verify }
         return membership.hasCaughtUp(only) ? .transfer(only) : .wait(.catchingUp(only))
     }

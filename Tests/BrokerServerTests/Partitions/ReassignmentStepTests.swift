@@ -145,6 +145,15 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         }
     }
 
+    @Test func `a voter that is away or just back does not end the verification`() throws {
+        var one = try Case(own: n1, voters: [n1, n2], target: [n1])
+        one.view.isVerified = false
+        one.view.isAt = { $0.node == n1 }
+        #expect(one.step == .verify)
+        one.view.progress = { _ in (100, false) }
+        #expect(one.step == .verify)
+    }
+
     @Test func `a learner of a cancelled move stays while it may repair the leader`() throws {
         var one = try Case(own: n1, voters: [n1], learners: [n2], target: [n1])
         one.view.needsRepair = { $0 == n1 }
