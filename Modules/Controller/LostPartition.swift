@@ -39,7 +39,7 @@ enum LostPartition {
         guard replica.isStarted || replica.joins else {
             return "broker \(id) is about to start a copy"
         }
-        let losses = [Refusal.replicaNotRunning, .replicaDamaged].map(\.description)
+        let losses = [Refusal.replicaNotRunning, .replicaDamaged, .replicaIdle].map(\.description)
         if let refusal = copy?.refusal, losses.contains(refusal) { return nil }
         return "broker \(id) does not say what its copy holds: try again"
     }

@@ -28,9 +28,12 @@ extension Shard {
     func recover(_ request: RecoverReplicaRequest) -> Result<RecoverReplicaResponse, Refusal> {
         eventLoop.preconditionInEventLoop()
         guard let replica = manager.replica(request.group), replica.nodeID == request.node else {
+            for idle in idleReplicas where idle.group == request.group && idle.node == request.node
+            {
+                return .failure(.replicaIdle)
+            }
             let isStopped =
                 manager.holds(request.group, request.node) && !starting.contains(request.group)
-                && !idleReplicas.contains { $0.group == request.group && $0.node == request.node }
             return .failure(isStopped ? .replicaStopped : .replicaNotRunning)
         }
         guard !replica.isSuspect else { return .failure(.replicaDamaged) }

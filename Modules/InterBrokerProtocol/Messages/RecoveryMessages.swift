@@ -35,6 +35,8 @@ extension Refusal {
     public static let replicaNotRunning = Refusal("not running")
     /// The answer about a replica that was stopped and has kept its data.
     public static let replicaStopped = Refusal("only stopped", message: "restart this broker")
+    /// The answer about a replica that lies on disk, but was replaced or given up.
+    public static let replicaIdle = Refusal("has an unused copy", message: "a recovery deletes it")
     /// The answer about a replica that takes no part in its group any more.
     public static let replicaDamaged = Refusal("the replica is damaged")
 }

@@ -87,7 +87,10 @@ import Testing
             ]
         )
         #expect(try purge(2, on: after) == "not running")
+        let question = RecoverReplicaRequest(group: 1001, node: node(1))
+        #expect(shard.recover(question) == .failure(.replicaIdle))
         #expect(try purge(1, on: after) == "")
+        #expect(shard.recover(question) == .failure(.replicaNotRunning))
         #expect(shard.hostedReplicas() == [HostedReplica(group: 1001, node: node(3))])
         #expect(shard.manager.directories.map { $0.holds(1001) } == [true, false])
         #expect(shard.table.count == 1)
