@@ -141,7 +141,7 @@ struct Recover: ToolCommand {
             do {
                 try await Self.verify(toVerify[partition] ?? [], of: partition, timeout, client)
             } catch let failure as ToolFailure {
-                Terminal.say("martlet topic: cannot recover '\(partition)'")
+                Terminal.say("martlet topic: cannot recover '\(partition)': \(failure.message)")
                 return .failure(failure)
             }
             if let error = try await Self.order(partition, through: bootstrap, client.options) {

@@ -28,10 +28,8 @@ extension Shard {
     func recover(_ request: RecoverReplicaRequest) -> Result<RecoverReplicaResponse, Refusal> {
         eventLoop.preconditionInEventLoop()
         guard let replica = manager.replica(request.group), replica.nodeID == request.node else {
-            for idle in idleReplicas where idle.group == request.group && idle.node == request.node
-            {
-                return .failure(.replicaIdle)
-            }
+            let idle = idleReplicas.filter { $0.group == request.group }.map(\.node)
+            guard !idle.contains(request.node) else { return .failure(.replicaIdle) }
             let isStopped =
                 manager.holds(request.group, request.node) && !starting.contains(request.group)
             return .failure(isStopped ? .replicaStopped : .replicaNotRunning)
