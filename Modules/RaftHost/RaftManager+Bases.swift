@@ -340,6 +340,7 @@ extension Replica {
     func endBaseFetch(pause: Int = BaseFetch.pauseTicks) {
         // What does not come in one way may come in the other.
         repairs.wantsWholeBase = baseFetch?.keepsSound ?? false
+        repairs.endedFetches += 1
         baseFetch = nil
         nextBaseTick = manager.ticks + UInt64(pause)
     }
@@ -357,6 +358,7 @@ extension Replica {
     func noteBaseDamage(_ reason: String) {
         guard !isBaseDamaged else { return }
         isBaseDamaged = true
+        repairs.endedFetches = 0
         LogLines.baseDamaged(self, reason, manager.logger)
         if isOnlyCopy { repairs.hidesEntries = true }
     }

@@ -43,7 +43,7 @@ extension RaftManager {
             || ticks < replica.repairs.expectsMoreUntil
     }
 
-    /// Whether another member may yet give back entries that are damaged here.
+    /// Whether another member may yet give back what is damaged here.
     ///
     /// It may be damaged itself, at other places. The hope for an entry ends when that member
     /// asks for it too, or after many questions in vain.
@@ -51,6 +51,10 @@ extension RaftManager {
         eventLoop.preconditionInEventLoop()
         guard node != replica.nodeID else { return false }
         if ticks < replica.repairs.expectsMoreUntil { return true }
+        // Only voters are asked for the records before the log.
+        let isFetching =
+            replica.isBaseDamaged && replica.repairs.endedFetches < Repairs.fetchesBeforeRemoval
+        if isFetching, replica.voters.contains(node) { return true }
         let attemptsMax = Repairs.roundsBeforeRemoval * (replica.members.count - 1)
         return replica.repairs.entries.contains {
             $0.attempts < attemptsMax && !$0.lacking.contains(node)

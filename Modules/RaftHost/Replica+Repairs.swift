@@ -41,6 +41,8 @@ struct Repairs {
     var wantsWholeBase = false
     /// How many fetches of records before the log have ended with an error since one was taken.
     var failedFetches = 0
+    /// How many have ended in any way since these records were found damaged.
+    var endedFetches = 0
     /// Whether the journal says that the log cannot begin behind an entry that was cleaned away.
     var hasToldOfPlace = false
     /// Whether the refusal of another replica's records was logged; false once some are taken.
@@ -60,6 +62,8 @@ struct Repairs {
     static let roundsMax = 3
     /// After so many a damaged member is no longer kept for an entry; about a minute with two.
     static let roundsBeforeRemoval = 10
+    /// The same for damaged records before the log, in fetches; about two minutes without answers.
+    static let fetchesBeforeRemoval = 4
 
     /// More than these are found again when they are read again.
     static let entriesMax = 1024

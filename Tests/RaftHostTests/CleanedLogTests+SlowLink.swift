@@ -1,3 +1,4 @@
+import Disk
 import Model
 import Raft
 import Testing
@@ -24,5 +25,19 @@ extension CleanedLogTests {
         #expect(!cluster.run(ticks: 40) { count > 1 })
         #expect(hasAll(cluster, newcomer, of: leader))
         #expect(count == 2)
+    }
+
+    @Test func `others may repair damaged records until several fetches were in vain`() throws {
+        let (cluster, leader) = try started()
+        let (replica, manager) = try (#require(cluster.replica(leader)), #require(leader.manager))
+        let other = try #require(replica.voters.first { $0 != leader.node })
+        #expect(!manager.mayRepair(replica, from: other))
+        let path = leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("log") }
+        #expect(leader.files.flipBit(of: try #require(path), at: 700))
+        cluster.loses = { BaseMessage.isOne($0) }
+        replica.noteBaseDamage("a changed bit")
+        #expect(!cluster.run(ticks: 600) { !manager.mayRepair(replica, from: other) })
+        #expect(cluster.run(ticks: 2_000) { !manager.mayRepair(replica, from: other) })
+        #expect(replica.lacksEntries)
     }
 }
