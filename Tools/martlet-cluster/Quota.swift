@@ -14,9 +14,9 @@ struct Quota: ToolCommand {
             controller_mutation_rate: partitions created and deleted in a second, including \
             topics that are created at their first use. A client that is \
             over one is answered, told how long to wait, and not read meanwhile. Over \
-            consumer_byte_rate, its first fetch on a new connection gets no records. An address \
-            has connection_creation_rate: how often it may connect in a second. Without --limit \
-            and --reset all quotas are shown.
+            consumer_byte_rate, its first fetch on a new connection waits, or gets no records. \
+            An address has connection_creation_rate: how often it may connect in a second. \
+            Without --limit and --reset all quotas are shown.
             """
     )
 
