@@ -5,6 +5,8 @@
 /// - Thread: any; nothing here blocks.
 public final class DaemonControl: Sendable {
     enum Event: Sendable {
+        /// All services have started, and READY was sent.
+        case started
         case stop(reason: String)
         /// Stop at once, without waiting for other daemons.
         case stopNow

@@ -113,7 +113,9 @@ public struct DaemonRunner: Sendable {
         }
         add(
             ReadinessService(position: services.count, line: line, supervisor: supervisor) {
-                [name, introduction, logger] in LogLines.ready(name, introduction, logger)
+                [name, introduction, logger, control] in
+                control.send(.started)
+                LogLines.ready(name, introduction, logger)
             }
         )
         line.give(0)
@@ -143,7 +145,8 @@ public struct DaemonRunner: Sendable {
     private func handleEvents(_ group: ServiceGroup, _ supervisor: Supervisor) async -> ExitStatus {
         var failed: DaemonFailure?
         var isStopping = false
-        var isReloading = false
+        // A reload waits for the start: it sends READY, and reaches only services that run.
+        var isBusy = true
         var isReloadWanted = false
         var wait: Task<Void, Never>?
         defer { wait?.cancel() }
@@ -172,15 +175,17 @@ public struct DaemonRunner: Sendable {
                 wait?.cancel()
                 await group.triggerGracefulShutdown()
             case .reload:
-                // The reload that is under way may have read the files before they were changed.
-                isReloadWanted = isReloading
-                if isStopping || isReloading { continue }
-                isReloading = true
+                // What is under way may have read the files before they were changed.
+                isReloadWanted = isBusy
+                if isStopping || isBusy { continue }
+                isBusy = true
                 beginReload()
             case .reloaded(let result):
                 endReload(result, supervisor)
-                (isReloading, isReloadWanted) = (isReloadWanted && !isStopping, false)
-                if isReloading { beginReload() }
+                fallthrough
+            case .started:
+                (isBusy, isReloadWanted) = (isReloadWanted && !isStopping, false)
+                if isBusy { beginReload() }
             case .deadline:
                 LogLines.stopTookTooLong(name, logger)
                 return failed?.status ?? .failure

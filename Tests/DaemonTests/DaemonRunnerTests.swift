@@ -289,4 +289,16 @@ import Testing
         #expect(await work.value == .success)
         #expect(recorder.story.contains("notice: testd stops: SIGTERM"))
     }
+
+    @Test func `a reload during the start waits for its end`() async {
+        var runner = recorder.runner([recorder.service("log"), recorder.service("listener")])
+        runner.reload = { "x" }
+        runner.control.reload()
+        let work = Task { [runner] in await runner.run() }
+        await recorder.wait(for: "notice: settings reloaded: x")
+        runner.control.stop(reason: "SIGTERM")
+        #expect(await work.value == .success)
+        let start = ["log started", "listener started", "READY=1 STATUS=serving"]
+        #expect(recorder.story.starts(with: start))
+    }
 }
