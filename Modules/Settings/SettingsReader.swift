@@ -126,8 +126,11 @@ final class SettingsReader {
     /// A whole number; nil for `auto`, which is the default.
     func integerOrAuto(_ key: String, in range: ClosedRange<Int>) -> Int? {
         guard let entry = entry(key) else { return nil }
-        guard case .scalar(let text, _) = entry.value.content, text != "auto" else { return nil }
-        guard let value = Int(text), range.contains(value) else {
+        if case .scalar("auto", _) = entry.value.content { return nil }
+        guard
+            case .scalar(let text, _) = entry.value.content,
+            let value = Int(text), range.contains(value)
+        else {
             refuse(entry, "auto or a whole number from \(range.lowerBound) to \(range.upperBound)")
             return nil
         }

@@ -16,6 +16,12 @@ private func problems(_ text: String) -> [String] {
 private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
 
 @Suite struct BrokerSettingsTests {
+    @Test func `a list or a group does not pass for auto`() {
+        #expect(problems(least + "shards: auto").isEmpty)
+        #expect(problems(least + "shards: {count: 2}").count == 1)
+        #expect(problems(least + "default_replication_factor: [5]").count == 1)
+    }
+
     @Test func `a check-back is an address or a program, and nothing else`() throws {
         let text = """
             check_backs:
