@@ -33,4 +33,24 @@ public struct JournalEntry: Equatable, Sendable {
     func isEvent(_ id: MessageID) -> Bool { fields["MESSAGE_ID"] == id.description }
     /// Whether the service manager wrote it about a unit.
     var isOfManager: Bool { fields["_PID"] == "1" && fields["UNIT"] != nil }
+
+    /// Whether it tells of a partition.
+    func isAbout(_ topic: String, _ number: Int32) -> Bool {
+        fields["MARTLET_TOPIC"] == topic && self.number("MARTLET_PARTITION") == Int64(number)
+    }
+
+    /// Whether one process wrote both entries.
+    func hasWriter(of other: JournalEntry) -> Bool {
+        ["_HOSTNAME", "_BOOT_ID", "_PID"].allSatisfy { fields[$0] == other.fields[$0] }
+    }
+
+    /// Whether it tells of the end of the process that wrote an earlier entry.
+    func ends(writerOf earlier: JournalEntry) -> Bool {
+        guard isOfManager else {
+            let ends: [MessageID] = [.daemonStopped, .daemonFailed, .storageFailed]
+            return hasWriter(of: earlier) && ends.contains(where: isEvent)
+        }
+        return host == earlier.host && fields["UNIT"] == earlier.fields["_SYSTEMD_UNIT"]
+            && message.contains("Main process exited")
+    }
 }

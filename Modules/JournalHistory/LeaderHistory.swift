@@ -41,15 +41,16 @@ public struct LeaderHistory: Sendable {
     public let group: UInt64?
     /// All changes in the journals, in order of terms; also the first leader.
     public let moves: [Move]
-    /// The entry with which the last of these leaders ended its term; nil if there is none.
+    /// The entry with which the last leader's term or process ended; nil if there is none.
     public let end: JournalEntry?
     /// Members that other journals name, but that have no entries here.
     public let withoutJournal: [Int32]
 
     /// Reads the entries of any number of journals, in any order.
     public init(of subject: Subject, in entries: [JournalEntry]) {
-        let entries = entries.sorted { $0.time < $1.time }
         let group = Self.group(of: subject, in: entries)
+        let entries = entries.sorted { $0.time < $1.time }
+            .withoutOtherClusters(than: subject, group: group)
         let nodes = NodeJournals(of: subject, in: entries)
         var leaders: [UInt64: Leader] = [:]
         for entry in entries where entry.isEvent(.leaderElected) {
@@ -71,7 +72,8 @@ public struct LeaderHistory: Sendable {
         self.moves = moves
         end = ordered.last.flatMap { last in
             nodes.entries(of: last.node, last.entry.time...Int64.max).first {
-                $0.isEvent(.leaderLost) && $0.group == group && $0.time > last.entry.time
+                guard $0.time > last.entry.time else { return false }
+                return $0.isEvent(.leaderLost) && $0.group == group || $0.ends(writerOf: last.entry)
             }
         }
         var named: Set<Int32> = []

@@ -108,9 +108,7 @@ struct MoveCause {
                 evidence: [stop]
             )
         }
-        let moved = near.last {
-            $0.isEvent(.reassignmentStarted) || $0.message.hasPrefix("Reassignment of ")
-        }
+        let moved = near.last { $0.group == group && $0.message.hasPrefix("Reassignment of ") }
         if let moved, !moved.message.hasSuffix("the members are complete") {
             return Finding(
                 text: "\(name(from)) handed over while the replicas were moved",

@@ -25,6 +25,13 @@ public struct ProblemHistory: Sendable {
     public func beginning(of problem: Problem) -> JournalEntry? {
         var beginning: JournalEntry?
         for entry in entries {
+            // A process that is gone cannot tell of the end. The new leader tells anew if it stays.
+            if case .hangingTransaction(let topic, let number) = problem, let told = beginning,
+                entry.isAbout(topic, number), entry.isEvent(.leaderElected),
+                !entry.hasWriter(of: told)
+            {
+                beginning = nil
+            }
             guard let begins = Self.begins(problem, entry) else { continue }
             if !begins { beginning = nil } else if beginning == nil { beginning = entry }
         }
@@ -62,12 +69,5 @@ public struct ProblemHistory: Sendable {
             guard entry.isAbout(topic, number) else { return nil }
             return judge([.transactionHangs], [.transactionEnded])
         }
-    }
-}
-
-extension JournalEntry {
-    /// Whether it tells of a partition.
-    fileprivate func isAbout(_ topic: String, _ number: Int32) -> Bool {
-        fields["MARTLET_TOPIC"] == topic && self.number("MARTLET_PARTITION") == Int64(number)
     }
 }

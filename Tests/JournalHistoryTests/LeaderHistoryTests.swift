@@ -26,7 +26,7 @@ private struct Journals {
         var all = fields
         all["MESSAGE"] = message
         all["MARTLET_BROKER"] = "\(node)"
-        all["_HOSTNAME"] = "host\(node)"
+        all["_HOSTNAME"] = fields["_HOSTNAME"] ?? "host\(node)"
         all["_SYSTEMD_UNIT"] = "brokerd.service"
         all["SYSLOG_IDENTIFIER"] = "brokerd"
         all["_BOOT_ID"] = "\(boot[node, default: 1])"
@@ -336,5 +336,44 @@ private struct Journals {
         journals.leads(2, 50, term: 3, "no-leader")
         journals.leads(3, 40, term: 4, "leader-gone", after: 2)
         #expect(journals.history().moves.map(\.to.term) == [3, 4])
+    }
+
+    @Test func `the move of another partition is not the cause`() throws {
+        let text = "Reassignment of bills-0: leadership goes to broker 3"
+        let move = try second("handover") { $0.broker(2, 99, text, nil, ["MARTLET_GROUP": "1002"]) }
+        #expect(move.cause == "broker 2 handed over, and stayed")
+    }
+
+    @Test func `a leader whose process has ended leads no more`() {
+        var journals = Journals()
+        journals.leads(1, 10, term: 3, "no-leader")
+        journals.broker(1, 15, "broker ID taken", .daemonFailed, ["_HOSTNAME": "host9"])
+        #expect(journals.history().end == nil)
+        journals.manager(1, 30, "brokerd.service: Main process exited, code=killed, status=9/KILL")
+        #expect(journals.history().end == journals.entries.last)
+        journals.broker(1, 20, "brokerd has stopped", .daemonStopped)
+        #expect(journals.history().end == journals.entries.last)
+    }
+
+    @Test func `the cluster that a machine had before is left out`() {
+        var journals = Journals()
+        var other = Journals.group(1001, 9)
+        other["MARTLET_TOPIC"] = "hello"
+        journals.broker(3, 1, "Leading Raft group 1001", .leaderElected, other)
+        journals.broker(1, 5, "brokerd stops: SIGTERM", .daemonStopping, ["_HOSTNAME": "host2"])
+        journals.leads(2, 10, term: 2, "no-leader")
+        journals.leads(2, 50, term: 4, "leader-silent", after: 1)
+        #expect(journals.history().moves.last?.cause.hasPrefix("the journal of broker 1") == true)
+    }
+
+    @Test func `a leader in another process judges an open transaction anew`() {
+        let problem = ProblemHistory.Problem.hangingTransaction(topic: "orders", number: 0)
+        var journals = Journals()
+        journals.broker(1, 5, "nobody ends it", .transactionHangs, Journals.group(1001, 1))
+        journals.leads(1, 10, term: 2, "no-leader")
+        #expect(ProblemHistory(journals.entries).beginning(of: problem) != nil)
+        journals.process[1] = 200
+        journals.leads(1, 20, term: 3, "no-leader")
+        #expect(ProblemHistory(journals.entries).beginning(of: problem) == nil)
     }
 }

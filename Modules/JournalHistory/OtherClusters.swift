@@ -1,0 +1,39 @@
+extension [JournalEntry] {
+    /// Leaves out what seems to come from another cluster; the entries are in order of time.
+    ///
+    /// After its installation each machine is a cluster of its own, with the same numbers for
+    /// brokers and groups. Entries do not name their cluster, so not all of them are found.
+    func withoutOtherClusters(than subject: LeaderHistory.Subject, group: UInt64?) -> Self {
+        guard case .partition(let topic, let number) = subject, let group else { return self }
+        var times: [UnitBroker: (first: Int64, last: Int64)] = [:]
+        var members: Set<UnitBroker> = []
+        for entry in self {
+            guard let broker = UnitBroker(entry) else { continue }
+            times[broker, default: (entry.time, entry.time)].last = entry.time
+            if entry.group == group, entry.isAbout(topic, number) { members.insert(broker) }
+        }
+        // These have never named the partition, and their unit went on under another number.
+        let strangers = times.filter { broker, time in
+            !members.contains(broker)
+                && times.contains { $0.key.place == broker.place && $0.value.first > time.last }
+        }
+        return filter { entry in
+            if let broker = UnitBroker(entry), strangers[broker] != nil { return false }
+            guard entry.group == group, entry.fields["MARTLET_TOPIC"] != nil else { return true }
+            return entry.isAbout(topic, number)
+        }
+    }
+}
+
+/// A broker's number, as one unit of one machine has used it.
+private struct UnitBroker: Hashable {
+    let place: [String]
+    let number: Int64
+
+    init?(_ entry: JournalEntry) {
+        guard let number = entry.number("MARTLET_BROKER"), let unit = entry.fields["_SYSTEMD_UNIT"]
+        else { return nil }
+        self.number = number
+        place = [entry.host, unit]
+    }
+}
