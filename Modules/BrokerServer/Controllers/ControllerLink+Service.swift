@@ -139,9 +139,15 @@ extension ControllerLink {
             let areOlder = answer.metadataVersion < request.metadataVersion
             olderAnswers = areOlder ? olderAnswers + 1 : 0
             let hasForgotten = olderAnswers > Self.olderAnswersMax
+            let isStale = metadataWatch.look(
+                own: request.metadataVersion,
+                leader: answer.metadataVersion
+            )
             try await broker.run { broker in
                 broker.controllersAnswered(areOlder: areOlder)
-                if hasForgotten { broker.shard.shared.limits.troubles.note(.olderControllers) }
+                let troubles = broker.shard.shared.limits.troubles
+                if hasForgotten { troubles.note(.olderControllers) }
+                if isStale { troubles.note(.staleMetadata) } else { troubles.end(.staleMetadata) }
                 // An older leader tells no time.
                 let time = answer.unixMilliseconds ?? broker.shard.unixMilliseconds
                 broker.shard.compareClock(with: time, ofBrokers: answer.brokersMilliseconds)

@@ -76,6 +76,7 @@ public actor ControllerLink {
     var isRegistered = false
     /// How many heartbeats in a row were answered with older metadata than this broker has.
     var olderAnswers = 0
+    var metadataWatch = MetadataWatch()
     /// How many more searches of a new broker may find no leader without a warning: about 5 s.
     private var quietSearches = 25
     /// Whether the leader is lost, and the journal does not say so yet.

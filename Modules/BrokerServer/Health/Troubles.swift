@@ -29,6 +29,8 @@ enum Trouble: Equatable, Sendable {
     case certificates([String])
     /// The controllers lack changes of the metadata that this broker has got from them.
     case olderControllers
+    /// The controller leader has told of newer metadata for a minute, and none have come.
+    case staleMetadata
     /// Reads from a data directory have been under way for ten seconds.
     case hangingReads(directory: String)
     /// A write or a sync in a data directory has been under way for ten seconds.
@@ -55,6 +57,7 @@ enum Trouble: Equatable, Sendable {
         case compaction
         case certificate
         case olderControllers = "older_controllers"
+        case staleMetadata = "stale_metadata"
         case hangingReads = "hanging_reads"
         case hangingWrites = "hanging_writes"
         case lostState = "lost_state"
@@ -78,6 +81,7 @@ enum Trouble: Equatable, Sendable {
         case .compaction: .compaction
         case .certificates: .certificate
         case .olderControllers: .olderControllers
+        case .staleMetadata: .staleMetadata
         case .hangingReads: .hangingReads
         case .hangingWrites: .hangingWrites
         case .lostState: .lostState
@@ -114,6 +118,7 @@ enum Trouble: Equatable, Sendable {
             "its \(purposes.joined(separator: " and its ")) certificate "
                 + "\(purposes.count == 1 ? "has" : "have") expired"
         case .olderControllers: "the controllers have forgotten changes that this broker knows"
+        case .staleMetadata: "it cannot fetch the newest metadata in time"
         case .hangingReads(let directory): "reads from \(directory) do not return in time"
         case .hangingWrites(let directory): "writes to \(directory) do not return in time"
         case .lostState(let topic, let number):
@@ -159,6 +164,10 @@ enum Trouble: Equatable, Sendable {
             "They seem to run on an older copy of their data. Change no topics now. Stop all "
                 + "controllers, move their data directories away, and begin again from what the "
                 + "brokers know: martlet cluster recover-controllers"
+        case .staleMetadata:
+            "It goes on with the topics, users and access rules that it knows. Unless its journal "
+                + "says that it cannot understand the metadata, look at the network from the "
+                + "controllers to it: see A SLOW NETWORK in martlet-operations(7)."
         case .hangingReads:
             "Consumers of older records wait. Look at the disk: dmesg; iostat -x 1; smartctl -a. "
                 + "If it lasts and this broker still leads, stop it, so that others take over."

@@ -13,6 +13,8 @@ import Testing
     /// A leader that answers everything, and remembers for which groups it has heard a leader.
     private final class Leader: InterBrokerCommunicator {
         let groups = Mutex<Set<RaftGroupID>>([])
+        /// The version that it tells of; every pull fails.
+        let version = Mutex<MetadataVersion>(0)
 
         func send<Request: InterBrokerRequest>(
             _ request: Request,
@@ -36,7 +38,9 @@ import Testing
                     epoch: 1,
                     metadataVersion: 0
                 )
-            default: answer = BrokerHeartbeatResponse(wantGroups: false, metadataVersion: 0)
+            default:
+                let told = version.withLock { $0 }
+                answer = BrokerHeartbeatResponse(wantGroups: false, metadataVersion: told)
             }
             guard let response = answer as? Request.Response else { throw .missingAddress }
             return response
@@ -68,6 +72,44 @@ import Testing
         await work.value
         try await broker.stop()
         executor.stop()
+    }
+
+    @Test func `a broker whose pulls fail needs attention while it is behind`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("orders")
+        let troubles = try await broker.reference.run { $0.shard.shared.limits.troubles }
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
+        var configuration = ControllerLink.Configuration.ofFirstBroker()
+        configuration.heartbeatInterval = .milliseconds(5)
+        let leader = Leader()
+        leader.version.withLock { $0 = 1_000_000 }
+        let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
+            leader
+        }
+        let work = Task { await link.run(for: broker.reference) }
+        defer { work.cancel() }
+        try await eventually("it is noticed") { troubles.current() == [.staleMetadata] }
+        let own = try await broker.reference.run { $0.metadata.version }
+        leader.version.withLock { $0 = own }
+        try await eventually("it is over") { !troubles.current().contains(.staleMetadata) }
+        work.cancel()
+        await work.value
+        try await broker.stop()
+        executor.stop()
+    }
+
+    @Test func `metadata that are current or that move on are not stale`() {
+        var watch = MetadataWatch()
+        func isStale(own: MetadataVersion, answers: Int) -> Bool {
+            (0..<answers).contains { _ in watch.look(own: own, leader: 9) }
+        }
+        let most = MetadataWatch.answersMax
+        #expect(!isStale(own: 1, answers: most))
+        #expect(!isStale(own: 2, answers: most))
+        #expect(isStale(own: 2, answers: 2))
+        #expect(!isStale(own: 9, answers: most * 2))
+        #expect(!isStale(own: 10, answers: most * 2))
     }
 
     @Test func `a controller in a new epoch hears all leaders again`() async throws {
