@@ -74,6 +74,16 @@ import Testing
         }
     }
 
+    @Test func `partitions without a leader are named or counted`() {
+        #expect(MessageQuery.gaps(ofSilent: []).isEmpty)
+        #expect(
+            MessageQuery.gaps(ofSilent: [0, 1, 2, 7]).last == "No leader answers for partition 7"
+        )
+        let many = MessageQuery.gaps(ofSilent: Array(0..<9))
+        #expect(many.count == 4)
+        #expect(many.last == "No leader answers for 6 more partitions")
+    }
+
     @Test(arguments: [false, true], [1, 2, 100])
     func `pages hold each message once, in the order of time`(isBackwards: Bool, count: Int)
         async throws

@@ -118,10 +118,18 @@ struct MessageQuery {
             recordsRead: reader.recordCount,
             partitionsRead: chosen.count,
             partitionsSilent: silent.count,
-            gaps: reader.gaps
-                + silent.prefix(3).map { "No leader answers for partition \($0.partition)" },
+            gaps: reader.gaps + Self.gaps(ofSilent: silent.map(\.partition)),
             topicID: described.id.description
         )
+    }
+
+    /// Names the first partitions without a leader, and counts the rest.
+    ///
+    /// The page knows these texts by their first two words.
+    static func gaps(ofSilent partitions: [Int32]) -> [String] {
+        let named = partitions.prefix(4).map { "No leader answers for partition \($0)" }
+        guard partitions.count > 4 else { return named }
+        return named.prefix(3) + ["No leader answers for \(partitions.count - 3) more partitions"]
     }
 
     private func partitions(of described: TopicDescription) throws -> [PartitionName] {
