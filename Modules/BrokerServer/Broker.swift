@@ -193,6 +193,7 @@ public final class Broker {
     ) {
         others.join(brokers, manager.directory.shards, as: number)
         metrics.shards.set(brokers.count)
+        if number == 0 { metrics.metadataVersion.set(Int(clamping: metadata.version.rawValue)) }
         guard number > 0, let known else { return }
         metadata.restore(known)
         quotas.follow(known.clientQuotas)

@@ -5,6 +5,7 @@ import LogCapture
 import Metadata
 import Model
 import NIOCore
+import Telemetry
 import Testing
 
 @testable import BrokerServer
@@ -36,6 +37,8 @@ import Testing
         await second.waitForLeaders(of: "t")
         let errors = try await Self.errors(of: "t", second)
         #expect(errors == (0, 0))
+        let shown = try await second.reference.run { $0.metrics.registry.value(.metadataVersion) }
+        #expect((shown ?? 0) > 0)
         try await second.stop()
     }
 
