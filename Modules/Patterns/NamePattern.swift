@@ -22,16 +22,26 @@ public final class NamePattern {
     private static let stepsMax: UInt32 = 500
     /// How deep it may do so.
     private static let depthMax: UInt32 = 4
+    /// How many properties, such as `\pL`, a pattern may name.
+    private static let propertiesMax = 32
 
     private let code: OpaquePointer
 
-    /// Reads a pattern; this is quick.
+    /// Whether a pattern is read or refused within about a millisecond; others may take twenty.
+    public static func isQuickToRead(_ text: String) -> Bool {
+        text.utf8.count <= 1_024 || text.utf8.count > bytesMax
+    }
+
+    /// Reads a pattern.
     public init(_ text: String) throws(PatternError) {
         guard text.utf8.count <= Self.bytesMax else {
             throw PatternError("it is longer than \(Self.bytesMax) bytes")
         }
+        try Self.refuseCostlyParts(of: Array(text.utf8))
         var (error, offset) = (Int32(0), 0)
-        let options = PCRE2_ANCHORED | PCRE2_NEVER_UTF | PCRE2_NEVER_UCP | PCRE2_NO_AUTO_POSSESS
+        // To optimize the start, PCRE2 would search the whole code for each reference to a group.
+        let quick = PCRE2_NO_AUTO_POSSESS | PCRE2_NO_START_OPTIMIZE
+        let options = PCRE2_ANCHORED | PCRE2_NEVER_UTF | PCRE2_NEVER_UCP | quick
         guard let code = pcre2_compile_8(text, text.utf8.count, options, &error, &offset, nil)
         else { throw PatternError("\(Self.message(of: error)) at position \(offset)") }
         var references: UInt32 = 0
@@ -44,6 +54,34 @@ public final class NamePattern {
     }
 
     deinit { pcre2_code_free_8(code) }
+
+    /// Refuses what can keep PCRE2 busy for long within one call, which nothing interrupts.
+    ///
+    /// For each call of a group it searches the whole code while it reads a pattern. The properties
+    /// in a class are tried one by one at each step of a match. Quoted text counts too: no topic's
+    /// name has `(` or `\`.
+    private static func refuseCostlyParts(of bytes: [UInt8]) throws(PatternError) {
+        var properties = 0
+        for place in bytes.indices {
+            func has(_ text: String, at offset: Int) -> Bool {
+                bytes.dropFirst(place + offset).starts(with: text.utf8)
+            }
+            var isCall = false
+            if bytes[place] == UInt8(ascii: "\\") {
+                if has("p", at: 1) || has("P", at: 1) { properties += 1 }
+                isCall = has("g<", at: 1) || has("g'", at: 1)
+            } else if bytes[place] == UInt8(ascii: "("), has("?", at: 1) {
+                let hasSign = has("+", at: 2) || has("-", at: 2)
+                let next = bytes.dropFirst(place + (hasSign ? 3 : 2)).first ?? 0
+                let isNumber = (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(next)
+                isCall = isNumber || has("R", at: 2) || has("&", at: 2) || has("P>", at: 2)
+            }
+            guard !isCall else { throw PatternError("it calls a group at position \(place)") }
+        }
+        guard properties <= propertiesMax else {
+            throw PatternError("it names more than \(propertiesMax) properties of characters")
+        }
+    }
 
     /// The names that match, in their order.
     ///

@@ -33,6 +33,19 @@ import Testing
         }
     }
 
+    @Test func `parts whose cost has no limit are refused unread`() throws {
+        for call in ["(?1)", "(?-1)", "(?+1)", "(?R)", "(?&n)", "(?P>n)", #"\g<1>"#, #"\g'n'"#] {
+            #expect(throws: PatternError("it calls a group at position 7"), "\(call)") {
+                _ = try NamePattern("(?<n>a)\(call)(b)")
+            }
+        }
+        let most = String(repeating: #"\pZ"#, count: 32)
+        #expect(throws: PatternError("it names more than 32 properties of characters")) {
+            _ = try NamePattern("[^\(most)\\PL]")
+        }
+        #expect(try matches("(?-i)(?!b)(?P<n>[^\(most)])", "a", "b") == ["a"])
+    }
+
     @Test func `a pattern that needs too much is an error`() throws {
         let name = String(repeating: "a", count: 249)
         for pattern in ["(a?){3000}", "(a(?1)?)", "(?:(?=(?:(?=.*).)*).)*"] {

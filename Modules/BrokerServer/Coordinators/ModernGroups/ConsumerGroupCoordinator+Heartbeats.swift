@@ -83,6 +83,8 @@ extension ConsumerGroupCoordinator {
             return GroupRefusal(.unsupportedAssignor, "The assignors are \(names).")
         }
         guard let pattern = request.subscribedTopicRegex, !pattern.isEmpty else { return nil }
+        // The thread that compares the others finds their flaws, and a later heartbeat is refused.
+        guard NamePattern.isQuickToRead(pattern) else { return nil }
         do { _ = try NamePattern(pattern) } catch {
             return GroupRefusal(pattern: error.description)
         }
