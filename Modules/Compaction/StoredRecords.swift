@@ -52,7 +52,7 @@ struct StoredRecords {
         switch unpacked {
         case .success(let records): return records
         case .failure(.failed): throw .noMemory
-        case .failure(.damaged), .failure(.tooLarge): return nil
+        case .failure(.damaged), .failure(.bytesLeft), .failure(.tooLarge): return nil
         }
     }
 

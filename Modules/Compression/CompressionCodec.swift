@@ -25,6 +25,8 @@ public enum CompressionCodec: Int, CaseIterable, Sendable {
 public enum CompressionError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The bytes are not a whole, sound stream of the codec.
     case damaged(CompressionCodec)
+    /// Something follows the first member of a gzip stream that may have only one.
+    case bytesLeft
     /// The stream holds more than the caller takes.
     case tooLarge(limit: Int)
     /// The library failed, mostly for lack of memory.
@@ -34,6 +36,7 @@ public enum CompressionError: Error, Equatable, Sendable, CustomStringConvertibl
     public var description: String {
         switch self {
         case .damaged(let codec): "damaged \(codec.name) stream"
+        case .bytesLeft: "a gzip stream must be exactly one member"
         case .tooLarge(let limit): "more than \(limit) bytes when decompressed"
         case .failed(let codec): "the \(codec.name) library failed"
         }
@@ -111,16 +114,37 @@ extension CompressionCodec {
         return try result.get()
     }
 
-    /// Why Java's client cannot read a stream that this module may read; nil if its first bytes
-    /// show no reason.
+    /// Why some client cannot read a stream that this module may read; nil if its framing shows no
+    /// reason.
     ///
-    /// Kafka takes no such stream from a producer. Logs and backups of earlier releases may have
+    /// Brokers take no such stream from a producer. Logs and backups of earlier releases may have
     /// some.
-    public func flaw(atStartOf bytes: UnsafeRawBufferPointer) -> String? {
+    public func flaw(inFramingOf bytes: UnsafeRawBufferPointer) -> String? {
         switch self {
         case .gzip where GzipStream.isZlib(bytes): "a zlib stream is marked as gzip"
         case .lz4 where LZ4Frame.hasLinkedBlocks(bytes): "lz4 blocks must not depend on each other"
+        case .lz4 where LZ4Frame.hasOtherFrames(bytes): "an lz4 stream must be exactly one frame"
+        case .snappy where SnappyBlocks.hasBadVersion(bytes): "snappy's version must be at least 1"
         default: nil
         }
+    }
+
+    /// Decompresses what a producer sends: gzip must be one member, as librdkafka reads no more.
+    public func decompressStrictly(
+        _ bytes: UnsafeRawBufferPointer,
+        limit: Int
+    ) throws(CompressionError) -> [UInt8] {
+        guard self == .gzip else { return try decompress(bytes, limit: limit) }
+        return try GzipStream.decompress(bytes, limit: limit, isOneMember: true)
+    }
+
+    /// Whether a stored stream has to be compressed anew before a broker takes it.
+    ///
+    /// Only gzip in which a second member seems to begin is decompressed for that, up to `limit`.
+    public func needsRepacking(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Bool {
+        guard flaw(inFramingOf: bytes) == nil else { return true }
+        guard self == .gzip, GzipStream.mayHaveSecondMember(bytes) else { return false }
+        do { _ = try decompressStrictly(bytes, limit: limit) } catch { return error == .bytesLeft }
+        return false
     }
 }

@@ -43,9 +43,17 @@ enum GzipStream {
         !input.isEmpty && Int32(input[0] & 0x0f) == Z_DEFLATED
     }
 
+    /// Whether the bytes that begin a member are found again; mostly that is chance.
+    static func mayHaveSecondMember(_ input: UnsafeRawBufferPointer) -> Bool {
+        input.indices.dropFirst(3).contains {
+            input[$0 - 2] == 0x1f && input[$0 - 1] == 0x8b && input[$0] == 8
+        }
+    }
+
     static func decompress(
         _ input: UnsafeRawBufferPointer,
-        limit: Int
+        limit: Int,
+        isOneMember: Bool = false
     ) throws(CompressionError) -> [UInt8] {
         guard let base = input.bindMemory(to: UInt8.self).baseAddress,
             let size = UInt32(exactly: input.count)
@@ -72,6 +80,7 @@ enum GzipStream {
             }
             switch status {
             case Z_STREAM_END where stream.avail_in == 0: return output.finish()
+            case Z_STREAM_END where isOneMember: throw .bytesLeft
             // Several members end to end are one file, as RFC 1952 says.
             case Z_STREAM_END:
                 guard inflateReset(&stream) == Z_OK else { throw .failed(.gzip) }

@@ -6,6 +6,8 @@ enum LZ4Frame {
     private static let fastLevel = 9
     /// The first bytes of a frame; its flags follow.
     private static let magic: [UInt8] = [0x04, 0x22, 0x4d, 0x18]
+    /// What begins a frame that is to be skipped; the lowest four bits may be any.
+    private static let skippedMagic: UInt32 = 0x184d_2a50
     /// The flag that says that no block refers to those before it.
     private static let independentFlag: UInt8 = 0x20
 
@@ -39,6 +41,33 @@ enum LZ4Frame {
     static func hasLinkedBlocks(_ input: UnsafeRawBufferPointer) -> Bool {
         input.count > magic.count && input.starts(with: magic)
             && input[magic.count] & independentFlag == 0
+    }
+
+    /// Whether a stream begins with a frame that is to be skipped, or goes on behind its first one.
+    ///
+    /// - Shape: magic, flags, block size, content size (8 bytes, if flag 0x08), dictionary (4, if
+    ///   0x01), a checksum byte; blocks, each a length (4, little endian, without its highest bit),
+    ///   the bytes and a checksum (4, if 0x10); four zeros; a checksum (4, if 0x04).
+    static func hasOtherFrames(_ input: UnsafeRawBufferPointer) -> Bool {
+        guard input.count > magic.count else { return false }
+        func number(at position: Int) -> UInt32 {
+            UInt32(littleEndian: input.loadUnaligned(fromByteOffset: position, as: UInt32.self))
+        }
+        func size(_ bytes: Int, if flag: UInt8) -> Int { input[4] & flag == 0 ? 0 : bytes }
+        guard input.starts(with: magic) else { return number(at: 0) & ~0xf == skippedMagic }
+        var position = 7 + size(8, if: 0x08) + size(4, if: 0x01)
+        var seemsEnded = false
+        while position + 4 <= input.count {
+            let word = number(at: position)
+            let length = Int(word & 0x7fff_ffff)
+            position += 4
+            guard word != 0 else { return position + size(4, if: 0x04) < input.count }
+            // Java's client takes any empty block for the end of the frame.
+            guard length == 0 || !seemsEnded else { return true }
+            seemsEnded = length == 0
+            position += length + size(4, if: 0x10)
+        }
+        return false
     }
 
     static func decompress(

@@ -45,6 +45,12 @@ enum SnappyBlocks {
         return result
     }
 
+    /// Whether the framing names a version that Java's library refuses.
+    static func hasBadVersion(_ input: UnsafeRawBufferPointer) -> Bool {
+        input.count >= headerSize && input.starts(with: magic)
+            && input.loadUnaligned(fromByteOffset: magic.count, as: Int32.self).bigEndian < 1
+    }
+
     static func decompress(
         _ input: UnsafeRawBufferPointer,
         limit: Int

@@ -36,10 +36,11 @@ public struct BatchCopy: Sendable {
             throw .badRecords("\(batch.partition): codec \(header.attributes.codec) is unknown")
         }
         let isWhole = start <= header.baseOffset.rawValue && !header.isCleaned
-        let flaw = batch.bytes.withUnsafeReadableBytes {
-            codec.flaw(atStartOf: UnsafeRawBufferPointer(rebasing: $0[RecordBatchHeader.size...]))
+        let isFlawed = batch.bytes.withUnsafeReadableBytes {
+            let packed = UnsafeRawBufferPointer(rebasing: $0[RecordBatchHeader.size...])
+            return codec.needsRepacking(packed, limit: FetchedBatch.recordsBytesMax)
         }
-        guard isWhole, flaw == nil, !header.attributes.contains(.logAppendTime) else {
+        guard isWhole, !isFlawed, !header.attributes.contains(.logAppendTime) else {
             let records = try batch.records().filter { $0.offset >= start }
             guard let packed = try Self.pack(records, codec, batch) else { return nil }
             self = packed

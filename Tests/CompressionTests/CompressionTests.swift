@@ -82,8 +82,9 @@ private func bytes(hex: String) -> [UInt8] {
         let codec = try #require(CompressionCodec(name: stream.codec))
         let packed = bytes(hex: stream.hex)
         #expect(try codec.decompress(packed, limit: text.count) == text, "\(stream.title)")
-        let flaw = packed.withUnsafeBytes { codec.flaw(atStartOf: $0) }
-        #expect((flaw != nil) == (stream.title == "zlib"))
+        let isFlawed = packed.withUnsafeBytes { codec.needsRepacking($0, limit: text.count) }
+        let flawed = ["zlib", "gzip in two members", "lz4 in two frames"]
+        #expect(isFlawed == flawed.contains(stream.title))
     }
 
     @Test(arguments: CompressionCodec.allCases)

@@ -132,15 +132,12 @@ struct RecordRules: Equatable, Sendable {
                 return holdBack(packed, header, now: now) ?? walked
             }
             let source = CompressionCodec(rawValue: header.attributes.codec)
-            if let flaw = source?.flaw(atStartOf: packed) {
+            if let flaw = source?.flaw(inFramingOf: packed) {
                 return .failure(ProduceRefusal(.invalidRecord, flaw))
             }
             do throws(CompressionError) {
-                let records = try CompressionCodec.records(
-                    packed,
-                    of: header,
-                    limit: decompressedBytesMax
-                )
+                guard let source else { throw .damaged(.none) }
+                let records = try source.decompressStrictly(packed, limit: decompressedBytesMax)
                 let walked =
                     checksRecords
                     ? records.withUnsafeBytes { walk($0, header, now: now) }
@@ -253,7 +250,7 @@ extension ProduceRefusal {
         switch error {
         // After this error, some clients send the records again in smaller batches.
         case .tooLarge: self.init(.messageTooLarge, "the batch has \(error)")
-        case .damaged: self.init(.invalidRecord, "\(error)")
+        case .damaged, .bytesLeft: self.init(.invalidRecord, "\(error)")
         // No memory at present: this error is one after which every client tries again.
         case .failed: self.init(.notEnoughReplicas, "\(error)")
         }

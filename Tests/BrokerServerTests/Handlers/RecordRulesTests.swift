@@ -68,6 +68,27 @@ func testBatch(
         #expect(torn == ProduceRefusal(.invalidRecord, "damaged \(codec.name) stream"))
     }
 
+    @Test func `framing at which consumers stop or lose records is refused`() throws {
+        let whole = RecordBatchBuilder.single(key: nil, value: [1], timestamp: 1_000)
+        let record = Array(whole[RecordBatchHeader.size...])
+        let (gzip, lz4) = (CompressionCodec.gzip, CompressionCodec.lz4)
+        let skipped: [UInt8] = [0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0]
+        var emptyBlock = try lz4.compress(record)
+        emptyBlock.insert(contentsOf: [0, 0, 0, 0x80], at: 7)
+        var snappy = try CompressionCodec.snappy.compress(record)
+        snappy[11] = 0
+        let streams: [(CompressionCodec, [UInt8])] = try [
+            (gzip, gzip.compress([]) + gzip.compress(record)),
+            (lz4, lz4.compress([]) + lz4.compress(record)),
+            (lz4, skipped + lz4.compress(record)), (lz4, emptyBlock), (.snappy, snappy),
+        ]
+        for (codec, stream) in streams {
+            let refused = try refusal(batch(claiming: 1, records: stream, codec: codec))
+            #expect(refused?.error == .invalidRecord, "\(codec)")
+            #expect(try codec.decompress(stream, limit: 100) == record)
+        }
+    }
+
     @Test func `streams that Java's client cannot read are refused`() throws {
         // Both are sound streams, of no bytes.
         let zlib: [UInt8] = [0x78, 0x9c, 3, 0, 0, 0, 0, 1]
