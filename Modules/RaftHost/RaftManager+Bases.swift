@@ -299,7 +299,8 @@ extension RaftManager {
             from: Offset(Int64(from)),
             below: Offset(Int64(below)),
             maxBytes: most,
-            skipsDamaged: replica.voters == [replica.nodeID]
+            skipsDamaged: replica.voters == [replica.nodeID],
+            firstKept: replica.stateMachine.firstOffset
         ) { result in
             loop.execute {
                 let (manager, replica) = bound.value

@@ -269,6 +269,7 @@ extension LogDirectory {
     ///
     /// - Parameters:
     ///   - skipsDamaged: whether to leave out what is damaged, because no other replica has it.
+    ///   - firstKept: records before it are deleted, so damage among them holds up no copy.
     ///   - completion: called on the reader's thread.
     public func readForCopy(
         _ group: RaftGroupID,
@@ -276,6 +277,7 @@ extension LogDirectory {
         below: Offset,
         maxBytes: Int,
         skipsDamaged: Bool,
+        firstKept: Offset = 0,
         completion: @escaping @Sendable (Result<CopiedBatches, RaftLogError>) -> Void
     ) {
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> CopiedBatches in
@@ -303,6 +305,9 @@ extension LogDirectory {
                         .baseDamaged(let entry) where skipsDamaged && entry.nextOffset > from:
                         guard !entry.mayBeWhole else { throw error }
                         (from, lost) = (entry.nextOffset, entry)
+                    case .entryDamaged, .baseDamaged:
+                        guard from < firstKept else { throw error }
+                        from = firstKept
                     default: throw error
                     }
                 }

@@ -78,7 +78,7 @@ import Testing
     }
 
     /// The offsets of a host's batches from the first one on.
-    private func offsets(_ cluster: HostCluster, _ host: HostCluster.Host) throws -> [Int64] {
+    func offsets(_ cluster: HostCluster, _ host: HostCluster.Host) throws -> [Int64] {
         let replica = try #require(cluster.replica(host))
         let end = cluster.hosts.compactMap { cluster.replica($0)?.highWatermark }.max()
         #expect(cluster.run { replica.highWatermark == end })

@@ -1,0 +1,25 @@
+import Disk
+import Model
+import Testing
+
+@testable import RaftHost
+
+extension CleanedLogTests {
+    @Test func `damage in all copies holds up nothing once its records are deleted`() throws {
+        let (cluster, leader) = try started()
+        let hosts = cluster.hosts.prefix(3)
+        for host in hosts {
+            if host !== leader { #expect(try clean(cluster, host) != nil) }
+            let path = host.files.paths.first { $0.contains(".base/") && $0.hasSuffix("log") }
+            #expect(host.files.flipBit(of: try #require(path), at: 700))
+            host.machines[1001]?.firstOffset = 3
+        }
+        let replicas = hosts.compactMap { cluster.replica($0) }
+        for replica in replicas { replica.noteBaseDamage("a changed bit") }
+        // The damaged record is not deleted yet, so nobody may go on without it.
+        #expect(!cluster.run(ticks: 100) { replicas.contains { !$0.isBaseDamaged } })
+        for host in hosts { host.machines[1001]?.firstOffset = 33 }
+        #expect(cluster.run(ticks: 2_000) { replicas.allSatisfy { !$0.isBaseDamaged } })
+        for host in hosts { #expect(try offsets(cluster, host).suffix(3) == [33, 36, 39]) }
+    }
+}
