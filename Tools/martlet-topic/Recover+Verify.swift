@@ -27,14 +27,12 @@ extension Recover {
             return broker
         }
         print("verifying \(holders.count) copies of \(partition): only one of them is kept")
-        // A copy remembers only so many damaged entries, so a scrub that finds some is repeated.
-        var foundBefore = Int.max
+        var series = ScrubSeries()
         while true {
             let scrubbed = try await scrub(partition, on: brokers, timeout, client)
             let found = scrubbed.reduce(0) { $0 + Int($1.findingCount) }
-            if found > 0, found < foundBefore {
+            if series.goesOn(afterFinding: found) {
                 print("\(partition): \(Words.count(found, "damaged place")) found; verifying again")
-                foundBefore = found
                 continue
             }
             guard let place = scrubbed.firstIndex(where: \.isDamaged) else { return }

@@ -1,14 +1,12 @@
+import Model
 import RaftHost
 
 /// Scrubs the copy that is to be the only one, while the others can still repair it.
-///
-/// A scrub that finds damage is repeated, because a replica remembers only so many damaged entries.
-/// That ends when a scrub finds nothing, or no less than the one before.
 struct CopyVerification {
     /// Whether another scrub would be of no use.
     private(set) var isFinished = false
     private var hasBegun = false
-    private var lastFindingCount = Int.max
+    private var series = ScrubSeries()
     private var failedLooks = 0
 
     /// How many looks go by before a failed scrub is repeated; about 10 s.
@@ -28,8 +26,7 @@ struct CopyVerification {
             return failedLooks.isMultiple(of: Self.pauseLooks)
         }
         guard !progress.isUnderWay else { return false }
-        isFinished = progress.findingCount == 0 || progress.findingCount >= lastFindingCount
-        lastFindingCount = progress.findingCount
+        isFinished = !series.goesOn(afterFinding: progress.findingCount)
         return !isFinished
     }
 }
