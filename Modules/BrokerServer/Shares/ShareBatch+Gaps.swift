@@ -45,3 +45,18 @@ extension ShareBatch {
         return parts
     }
 }
+
+extension ShareStep {
+    /// Whether it may lock nothing but empty offsets, as far as its first lock and headers tell.
+    ///
+    /// librdkafka says nothing about such an answer, so these locks would hold up the partition.
+    func mayLockOnlyGaps(in headers: [RecordBatchHeader]) -> Bool {
+        guard let run = changes.first(where: { $0.lock != nil }) else { return false }
+        return !headers.contains { header in
+            let (first, last) = (header.baseOffset.rawValue, header.lastOffset.rawValue)
+            let locked = min(run.last, last) - max(run.first, first) + 1
+            let empty = last - first + 1 - Int64(header.recordCount)
+            return locked > empty
+        }
+    }
+}

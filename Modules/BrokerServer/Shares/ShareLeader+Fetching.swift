@@ -99,19 +99,21 @@ extension ShareLeader {
         _ completion: @escaping (ShareFind) -> Void
     ) {
         let batches = bytes.recordBatches
-        let offsets = describe(batches.map(\.header), rules)
-        var room = wish.isExact ? ShareBatch.openedBytesMax : 0
-        let parts = zip(offsets, batches).flatMap {
-            $0.withoutGaps($1.header, $1.bytes, room: &room)
+        let headers = batches.map(\.header)
+        let offsets = describe(headers, rules)
+        let (lockEnd, now) = (service.makeUnheardEnd(), service.now)
+        func decide(_ parts: [ShareBatch]) -> ShareStep? {
+            let deliveries = table.groups[wish.group]
+            return deliveries?.acquire(parts, from: offset, for: wish, until: lockEnd, rules, now)
         }
-        let step = table.groups[wish.group]?.acquire(
-            parts,
-            from: offset,
-            for: wish,
-            until: service.makeUnheardEnd(),
-            rules,
-            service.now
-        )
+        var step = wish.isExact ? nil : decide(offsets)
+        if step?.mayLockOnlyGaps(in: headers) ?? true {
+            var room = ShareBatch.openedBytesMax
+            let parts = zip(offsets, batches).flatMap {
+                $0.withoutGaps($1.header, $1.bytes, room: &room)
+            }
+            step = decide(parts)
+        }
         guard let step, !step.changes.isEmpty, isFirst || !step.isAlone else {
             decided(ShareFind())
             return completion(ShareFind())

@@ -43,6 +43,19 @@ extension ShareServingTests {
         try await eventually { try await lag(broker) == 0 }
         try await broker.stop()
     }
+
+    @Test func `no member gets only empty offsets`() async throws {
+        let (broker, client) = try await start(
+            group: ["share.partition.max.record.locks": "2"],
+            topic: ["martlet.delay.enable": "true"]
+        )
+        try await produce(client, batch(["", "", "a", ""], .none))
+        let member = try await ShareMember("1", broker)
+        let response = try await member.call(member.requests.fetch(isExact: false))
+        #expect(ShareMember.got(response) == ["ax1"])
+        try await eventually { try await lag(broker) == 1 }
+        try await broker.stop()
+    }
 }
 
 extension ShareRulesTests {
