@@ -178,7 +178,7 @@ struct LogFold {
 }
 
 extension FoldedGroup {
-    fileprivate mutating func take(_ record: WALRecord) {
+    mutating func take(_ record: WALRecord) {
         state.apply(record)
         switch record {
         case .prefixTruncated(let point, _):

@@ -131,7 +131,8 @@ struct Recovery {
         recovered.graves = try removeDeleted(fold, for: payloads, frame: place.frame)
         try makeRoom(for: payloads, &scanner, from: checkpoint.replayFrom)
         for group in fold.groups.keys.sorted() {
-            guard let folded = fold.groups[group] else { continue }
+            guard var folded = fold.groups[group] else { continue }
+            if case .lost = end { try findBeginning(of: &folded) }
             recovered.stores[group] = try restore(folded, scanner.files, of: payloads)
             if recovered.stores.count % 100 == 0 {
                 progress.note("recovered \(recovered.stores.count) of \(fold.groups.count) groups")

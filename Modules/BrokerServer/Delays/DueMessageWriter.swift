@@ -151,6 +151,16 @@ final class DueMessageWriter {
         if pause == Self.pauses.last { service.tellOfWaiting(kind, in: leader, error) }
     }
 
+    /// Whether a failed read says that this copy no longer has a message.
+    private func isGone(_ id: UInt64, _ error: RaftLogError) -> Bool {
+        if case .entryDamaged(let entry) = error { return !entry.mayBeWhole }
+        // Its segment was removed, and a lost end of the log has said where the message went.
+        guard case .compacted = error, let entry = leader.held.messages[id]?.entry,
+            let log = leader.partition.replica?.log
+        else { return false }
+        return entry < log.firstIndex
+    }
+
     /// Ends the reading of a batch, and lets the messages that could not be read wait again.
     private func take(_ unread: Partition.Unread) {
         isReading = false
@@ -161,9 +171,7 @@ final class DueMessageWriter {
         var lost: [UInt64] = []
         for (id, error) in unread {
             let since = damagedSince.removeValue(forKey: id) ?? now
-            guard isOnlyCopy, case .entryDamaged(let entry) = error, !entry.mayBeWhole else {
-                continue
-            }
+            guard isOnlyCopy, isGone(id, error) else { continue }
             if now - since < Self.damageMilliseconds {
                 damagedSince[id] = since
             } else {

@@ -1,0 +1,64 @@
+import Disk
+import Model
+import Raft
+import Testing
+
+@testable import RaftLog
+
+/// The lost end of the write-ahead log has said where a log begins.
+@Suite struct LostBeginningTests {
+    /// Two segments and a checkpoint; the file of the write-ahead log is too long for another one.
+    private func begun(isAlone: Bool = true) throws -> (Harness, GroupLog) {
+        var options = Harness.options
+        options.walFileBytes = 512 << 10
+        let harness = try Harness(options: options)
+        let log = try harness.create(1001, isAlone: isAlone)
+        try harness.fillKeyed(segments: 2, log)
+        harness.directory.writer.beginCheckpoint()
+        harness.run()
+        return (harness, log)
+    }
+
+    private func loseEnd(_ harness: Harness) throws -> Harness {
+        let path = try #require(harness.directory.writer.current).file.path
+        harness.files.restart(after: .nothing)
+        try harness.files.remove(path)
+        return try Harness(harness.files, options: harness.options)
+    }
+
+    @Test(arguments: [0, 2])
+    func `an only copy keeps what cleaning has left`(laterSegments: Int) throws {
+        let (harness, log) = try begun()
+        try harness.fillKeyed(segments: laterSegments, from: 2, log)
+        try #require(try harness.clean() != nil)
+        let left = try harness.readRecords()
+        let again = try loseEnd(harness)
+        let found = try #require(again.groups[1001])
+        try #require(!found.isSuspect)
+        #expect(try again.readRecords() == left)
+        #expect(try again.directory.loadState(of: found)?.point.index == log.lastIndex)
+        try again.fillKeyed(segments: 1, from: 4, found)
+        let all = try again.readRecords()
+        again.files.restart(after: .everythingUnsynced)
+        #expect(try Harness(again.files, options: again.options).readRecords() == all)
+    }
+
+    @Test func `an only copy begins behind the segments that were removed`() throws {
+        let (harness, _) = try begun()
+        try StatePointTests.trim(harness, below: 6)
+        let left = try harness.readRecords(from: 6)
+        #expect(try loseEnd(harness).readRecords() == left)
+    }
+
+    @Test func `a missing file of batches does not move the beginning`() throws {
+        let (harness, log) = try begun()
+        try harness.files.remove(SegmentPath.of(log.store.directory, 1, "log"))
+        #expect(try loseEnd(harness).groups[1001]?.firstIndex == 1)
+    }
+
+    @Test func `a copy that has others stays suspect`() throws {
+        let (harness, _) = try begun(isAlone: false)
+        try #require(try harness.clean() != nil)
+        #expect(try loseEnd(harness).groups[1001]?.isSuspect == true)
+    }
+}
