@@ -254,7 +254,7 @@ final class Scrubber {
             // No more is looked for than can be mended: the rest would be found in vain.
             if replica.repairs.entries.count >= Repairs.requestsMax { bytesLeft = 0 }
         }
-        if let path = slice.damagedFirstState {
+        if replica.log.keepsRecords, let path = slice.damagedFirstState {
             manager.metrics.scrubFoundDamage.add()
             replica.noteFirstStateDamage("\(path) is not whole")
         }

@@ -274,3 +274,21 @@ extension GroupLog: LogStorage {
         return batches
     }
 }
+
+extension GroupLog {
+    /// Reads the newest snapshot at a start; blocks.
+    ///
+    /// Nobody can replace a partition's only copy, and its records do not depend on this file. So
+    /// ``LogDirectory/loadState(of:)`` tells of damage there, if no later state is whole.
+    func readSnapshot(_ reader: SegmentReader) throws(RaftLogError) -> Snapshot? {
+        guard let mark = store.state.snapshot else { return nil }
+        do throws(RaftLogError) {
+            return try SnapshotFile.read(mark, identity, in: store.directory, reader.files.store)
+        } catch {
+            guard case .damaged = error, isSoleVoter, identity.group != .metadata else {
+                throw error
+            }
+            return nil
+        }
+    }
+}

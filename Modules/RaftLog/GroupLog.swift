@@ -127,14 +127,7 @@ public final class GroupLog {
     }
 
     private func loadTail(_ reader: SegmentReader) throws(RaftLogError) {
-        if let mark = store.state.snapshot {
-            latestSnapshot = try SnapshotFile.read(
-                mark,
-                identity,
-                in: store.directory,
-                reader.files.store
-            )
-        }
+        latestSnapshot = try readSnapshot(reader)
         var kept = try loadRows(reader)
         var commit = max(hardState.commit, kept.provenCommit)
         // What its only voter has stored is committed, and nobody has the lost ones.

@@ -120,17 +120,22 @@ extension LogDirectory {
 
     /// The file of the state with which a log begins, if it is there and not whole.
     ///
-    /// A log that begins with a snapshot, or behind hidden entries, needs no such file.
+    /// A log that begins behind hidden entries needs no such file. A snapshot must be there.
     private func damagedFirstState(
         _ store: GroupStore,
         _ view: GroupView
     ) throws(RaftLogError) -> String? {
         let (start, states) = (view.start, statePoints(store))
+        if view.snapshot?.point == start {
+            guard try isSnapshotDamaged(view),
+                store.view.withLock({ $0.snapshot }) == view.snapshot,
+                writer.store(of: view.identity.group) === store
+            else { return nil }
+            return "\(view.directory)/\(SnapshotFile.name(start.index))"
+        }
         let path = states.path(start.index)
         func isThere() -> Bool { (try? writer.files.kind(of: path)) != nil }
-        guard start.index > 0, view.snapshot?.point != start, isThere(),
-            try states.read(start.index) == nil
-        else { return nil }
+        guard start.index > 0, isThere(), try states.read(start.index) == nil else { return nil }
         // The log may have got a new beginning meanwhile.
         return isThere() ? path : nil
     }

@@ -117,6 +117,43 @@ extension LogDirectory {
         return snapshot
     }
 
+    func isSnapshotDamaged(_ view: GroupView) throws(RaftLogError) -> Bool {
+        do throws(RaftLogError) { _ = try loadSnapshot(of: view, writer.files) } catch {
+            guard case .damaged = error else { throw error }
+            return true
+        }
+        return false
+    }
+
+    /// Writes the snapshot with which a log of records begins again, if it is damaged.
+    private func repairSnapshot(of view: GroupView, with first: StatePoint) throws(RaftLogError) {
+        let place = first.point
+        guard let mark = view.snapshot, mark.point == place, try isSnapshotDamaged(view) else {
+            return
+        }
+        // What else its sender has said stands in the write-ahead log.
+        let data = SnapshotState(
+            chain: place.chain,
+            nextOffset: place.nextOffset,
+            state: first.state
+        )
+        let metadata = SnapshotMetadata(
+            index: place.index,
+            term: place.term,
+            confState: mark.confState
+        )
+        let snapshot = Snapshot(metadata: metadata, data: data.payload)
+        let bytes = SnapshotFile.encoded(
+            snapshot,
+            at: place,
+            view.identity,
+            cluster ?? ClusterID(.zero)
+        )
+        try reading { () throws(DiskError) in
+            try SnapshotFile.write(bytes, index: place.index, in: view.directory, writer.files)
+        }
+    }
+
     private static func firstStateMissing(_ view: GroupView) -> RaftLogError {
         let reason = "the state at its beginning, after entry \(view.start.index), is not whole"
         return .damaged(path: view.directory, reason: reason)
@@ -210,6 +247,9 @@ extension LogDirectory {
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Void in
             guard !writer.hasFailed else { throw .halted }
             let start = reader.view.start
+            if reader.view.snapshot?.point == start {
+                return try self.repairSnapshot(of: reader.view, with: first)
+            }
             guard start == first.point, try files.read(start.index)?.0.point != start else {
                 return
             }

@@ -159,6 +159,40 @@ import Testing
         #expect(try found() == first)
     }
 
+    @Test func `a damaged snapshot is found and written again`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        try harness.submit([RecoveryTests.install(log, at: 50, term: 2)])
+        func found() throws -> String? {
+            let done = Box<Result<ScrubbedSlice, RaftLogError>>()
+            let place = ScrubPlace(before: 0)
+            harness.directory.scrub(1001, from: place, through: 50, bytesMax: 9999) { done.set($0) }
+            harness.run()
+            return try #require(done.value).get().damagedFirstState
+        }
+        let file = try path(".snapshot", harness)
+        harness.files.flipBit(of: file, at: 3)
+        #expect(try found() == file)
+        harness.directory.repairFirstState(1001, with: log.firstState([9])) { _ in }
+        harness.run()
+        #expect(try found() == nil)
+        harness.files.restart(after: .everythingUnsynced)
+        #expect(try Harness(harness.files).directory.loadSnapshot(1001)?.data.copyBytes() == [9])
+    }
+
+    @Test(arguments: [false, true])
+    func `a damaged snapshot does not cost an only copy its log`(isAlone: Bool) throws {
+        let harness = try Harness()
+        let log = try harness.create(1001, isAlone: isAlone)
+        try harness.submit([RecoveryTests.install(log, at: 50, term: 2)])
+        try harness.close()
+        harness.files.flipBit(of: try path(".snapshot", harness), at: 3)
+        let again = try Harness(harness.files)
+        let found = try #require(again.groups[1001])
+        #expect(found.isSuspect == !isAlone)
+        #expect(throws: RaftLogError.self) { try again.directory.loadState(of: found) }
+    }
+
     @Test func `a long batch is read in parts`() throws {
         let harness = try Harness()
         let log = try harness.create(1001)
