@@ -127,7 +127,7 @@ final class BrokerConnection: ChannelInboundHandler {
         ).write(to: &writer)
         body(&writer, version)
         writer.setInteger(Int32(clamping: writer.count - 4), at: 0)
-        let now = NIODeadline.now()
+        let now = context.eventLoop.now
         let timeout = timeout ?? options.requestTimeout
         let request = Awaited(
             correlationID: lastCorrelationID,
@@ -202,14 +202,15 @@ final class BrokerConnection: ChannelInboundHandler {
     private func watch() {
         guard !isWatching, let context else { return }
         isWatching = true
-        let due = NIODeadline.now() + .milliseconds(500)
-        context.eventLoop.assumeIsolated().scheduleTask(in: due - .now()) { [self] in
+        let loop = context.eventLoop
+        let due = loop.now + .milliseconds(500)
+        loop.assumeIsolated().scheduleTask(deadline: due) { [self] in
             isWatching = false
             // After Ctrl-Z, or a handler that has blocked the loop, requests may be unsent and
             // answers unread. That time is not the broker's.
-            let delay = NIODeadline.now() - due
+            let delay = loop.now - due
             if delay > .seconds(1) {
-                lastRead = min(lastRead + delay, .now())
+                lastRead = min(lastRead + delay, loop.now)
                 for index in awaited.indices {
                     awaited[index].deadline = awaited[index].deadline + delay
                 }
@@ -217,7 +218,7 @@ final class BrokerConnection: ChannelInboundHandler {
             guard let first = awaited.first else { return }
             // On a slow link a long answer takes its time, and so does a long queue of requests.
             // Another try would be no faster.
-            guard max(first.deadline, lastRead + first.timeout) > .now() else {
+            guard max(first.deadline, lastRead + first.timeout) > loop.now else {
                 return fail(.timedOut("\(address) has not answered \(first.api)"))
             }
             watch()
@@ -243,7 +244,7 @@ final class BrokerConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        lastRead = .now()
+        lastRead = context.eventLoop.now
         var bytes = unwrapInboundIn(data)
         if received.readableBytes == 0 { received = bytes } else { received.writeBuffer(&bytes) }
         takeFrames()

@@ -21,6 +21,10 @@ public struct ClientOptions: Sendable {
     public var login: ClientLogin?
     /// The largest answer that is taken; 128 MiB.
     public var answerBytesMax = 128 << 20
+    /// The clock by which a producer's records and the reading of ranges are given up.
+    ///
+    /// Tests set it. Connections go by the clock of their event loop, where their timers run.
+    var now: @Sendable () -> NIODeadline = { .now() }
 
     /// The defaults.
     public init() {}

@@ -55,6 +55,7 @@ final class PartitionQueue {
     var isEmpty: Bool { open == nil && unfinished == 0 }
     /// Batches that are whole and not reported.
     var unfinished: Int { waiting.count + failed.count + inFlight + followerCount }
+    private var now: NIODeadline { producer.core.options.now() }
 
     // MARK: Filling
 
@@ -64,7 +65,7 @@ final class PartitionQueue {
         if record.contentSize >= options.batchBytesMax { seal() }
         if open == nil {
             open = RecordBatchBuilder(capacity: min(options.batchBytesMax + 1024, 1 << 20))
-            openDeadline = .now() + options.deliveryTimeout
+            openDeadline = now + options.deliveryTimeout
             planSeal()
         }
         let before = open?.size ?? 0
@@ -89,7 +90,7 @@ final class PartitionQueue {
             tags: [tag],
             recordCount: copy.recordCount,
             bufferedBytes: copy.bytes.count,
-            deadline: .now() + options.deliveryTimeout,
+            deadline: now + options.deliveryTimeout,
             sequence: nil
         )
         if let identity, !needsIdentity {
@@ -246,7 +247,7 @@ final class PartitionQueue {
         switch result {
         case .success(let offset):
             isKnownToLeader = true
-            earliestDeadline = .now() + options.deliveryTimeout
+            earliestDeadline = now + options.deliveryTimeout
             if let earlier = failed.last {
                 earlier.followers.append((batch, offset))
                 followerCount += 1
@@ -277,7 +278,7 @@ final class PartitionQueue {
             // The broker has forgotten us: it did not write the batch. Start over by another name.
             needsIdentity = true
             failed.append(batch)
-        case _ where error.isRetriable && deadline(of: batch) > .now():
+        case _ where error.isRetriable && deadline(of: batch) > now:
             failed.append(batch)
         default:
             if batch.sequence != nil { needsIdentity = true }
@@ -444,7 +445,7 @@ final class PartitionQueue {
         if let reason {
             for batch in waiting where batch.lastError == nil { batch.lastError = reason }
         }
-        let now = NIODeadline.now()
+        let now = self.now
         while inFlight == 0, !isDraining, let first = waiting.first, deadline(of: first) <= now {
             waiting.removeFirst()
             if first.sequence != nil { needsIdentity = true }

@@ -35,11 +35,10 @@ extension ClusterClient {
         _ = try await describe(topics: Set(open.keys.map(\.topic)).sorted())
         let reading = RangeReading(open.mapValues(\.upperBound), stopsAtDamage, handler)
         let starts = open.map { ($0.key, $0.value.lowerBound) }
+        var lastLook = self.options.now()
         let consumer = await Consumer(self, from: starts, options: options) { reading.take($0) }
-        let patience = Duration.nanoseconds(self.options.deadline.nanoseconds)
-        var (seen, since) = (0, ContinuousClock.now)
+        var (seen, since) = (0, lastLook)
         while !reading.isDone {
-            let start = ContinuousClock.now
             do {
                 try await Task.sleep(for: .milliseconds(10))
             } catch {
@@ -48,11 +47,12 @@ extension ClusterClient {
             }
             // Time in which the handler has blocked, or the process was stopped, does not count.
             await onLoop { _, done in done(()) }
-            let passed = start.duration(to: .now)
-            if passed > .seconds(1) { since += passed }
-            let count = reading.batchCount
-            if count != seen { (seen, since) = (count, .now) }
-            if since.duration(to: .now) > patience {
+            let (count, now) = (reading.batchCount, self.options.now())
+            let passed = now - lastLook
+            lastLook = now
+            if passed > .seconds(1) { since = since + passed }
+            if count != seen { (seen, since) = (count, now) }
+            if now - since > self.options.deadline {
                 await waitForArrivingRecords()
                 guard reading.batchCount == seen, !Task.isCancelled else { continue }
                 // With several copies, brokers hope for a repair and never call records corrupt.

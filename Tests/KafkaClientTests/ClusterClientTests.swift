@@ -1,23 +1,26 @@
 import Compression
-import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
 import NIOPosix
 import Testing
 
+@testable import KafkaClient
+
 @Suite struct ClusterClientTests {
     /// A broker with a topic, and a client of it that gives up after a while.
     static func setUp(
         partitions: Int = 1,
         deadline: TimeAmount = .seconds(20),
-        requestTimeout: TimeAmount = ClientOptions().requestTimeout
+        requestTimeout: TimeAmount = ClientOptions().requestTimeout,
+        clock: ManualClock? = nil
     ) async throws -> (FakeBroker, ClusterClient) {
         let broker = try await FakeBroker.start()
         await broker.create("orders", partitions: partitions)
         var options = ClientOptions()
         (options.deadline, options.requestTimeout) = (deadline, requestTimeout)
         options.retryPause = .milliseconds(5)
+        if let clock { options.now = { clock.read() } }
         return (broker, ClusterClient(bootstrap: [broker.address], options: options))
     }
 

@@ -1,18 +1,18 @@
-import Glibc
-import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
+import NIOEmbedded
 import Testing
 
+@testable import KafkaClient
+
 /// Work that goes on slowly is not given up.
-///
-/// The pauses here are the slow link.
 @Suite(.timeLimit(.minutes(1))) struct SlowLinkTests {
     private static let values = (0..<40).map { "value \($0)" }
+    private let clock = ManualClock()
 
     @Test func `records that have long waited for their turn are tried again`() async throws {
-        let (broker, client) = try await ClusterClientTests.setUp()
+        let (broker, client) = try await ClusterClientTests.setUp(clock: clock)
         await broker.with { state in
             state.mischief = { api, number in
                 api == .produce && number == 20 ? .refuse(.notLeaderOrFollower) : .none
@@ -21,7 +21,7 @@ import Testing
         var options = ProducerTests.oneByOne
         options.deliveryTimeout = .seconds(2)
         let producer = await Producer(client, options: options) { _, report in
-            if report.baseOffset == 0 { _ = usleep(2_100_000) }
+            if report.baseOffset == 0 { clock.advance(by: .seconds(3)) }
         }
         try await producer.send(Self.values.map { ClusterClientTests.record($0) })
         await producer.flush()
@@ -32,7 +32,9 @@ import Testing
     }
 
     @Test func `a range is not given up while its records arrive`() async throws {
-        let (broker, client) = try await ClusterClientTests.setUp(deadline: .seconds(2))
+        // A step of more than a second would count as time in which the process was stopped.
+        let deadline = TimeAmount.milliseconds(400)
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: deadline, clock: clock)
         try await ClusterClientTests.send(["a"], over: client)
         await broker.with { state in
             state.bytesBeforeHold = 10
@@ -42,7 +44,11 @@ import Testing
             }
         }
         let reading = Task { try await client.read([PartitionName("orders", 0): 0..<1]) { _ in } }
-        try await Task.sleep(for: .seconds(3))
+        try await Reports().until("a part of the answer has come") {
+            await client.onLoop { core, done in done(!core.arrivingFetches.isEmpty) }
+        }
+        clock.advance(by: deadline * 2)
+        try await Reports().until("the reader has seen that it is late") { clock.wasRead }
         await broker.with { state in
             state.mischief = { _, _ in .none }
             state.releaseAnswers()
@@ -52,29 +58,31 @@ import Testing
         await broker.stop()
     }
 
-    @Test func `a connection is kept as long as answers come`() async throws {
-        // A produce request gets two seconds more; all answers together take four.
-        let (broker, client) = try await ClusterClientTests.setUp(requestTimeout: .seconds(1))
-        await broker.with { state in
-            state.mischief = { [unowned state] api, _ in
-                state.holdsAnswers = api == .produce
-                return .none
+    @Test func `a connection is kept as long as answers come`() throws {
+        var options = ClientOptions()
+        options.requestTimeout = .seconds(3)
+        let address = Address(host: "127.0.0.1", port: 9092)
+        let connection = BrokerConnection(address: address, options: options)
+        let loop = EmbeddedEventLoop()
+        let channel = EmbeddedChannel(handler: connection, loop: loop)
+        var answerCount = 0
+        for _ in 1...5 {
+            connection.send(.produce, version: 3) { _, _ in
+            } completion: { result in
+                if case .success = result { answerCount += 1 }
             }
         }
-        var options = ProducerTests.oneByOne
-        // So a batch that is sent again shows in the partition.
-        options.isIdempotent = false
-        options.inFlightPerPartitionMax = Self.values.count
-        let reports = Reports()
-        let producer = await Producer(client, options: options) { reports.add($1) }
-        try await producer.send(Self.values.map { ClusterClientTests.record($0) })
-        while reports.count < Self.values.count {
-            try await Task.sleep(for: .milliseconds(100))
-            await broker.with { if !$0.heldAnswers.isEmpty { $0.heldAnswers.removeFirst()() } }
+        for correlationID: Int32 in 1...4 {
+            loop.advanceTime(by: .seconds(2))
+            var answer = ByteBuffer(integer: Int32(4))
+            answer.writeInteger(correlationID)
+            try channel.writeInbound(answer)
         }
-        #expect(await broker.values("orders") == Self.values)
-        await producer.close()
-        await client.close()
-        await broker.stop()
+        #expect(answerCount == 4)
+        #expect(!connection.isClosed)
+        // The last answer never comes.
+        loop.advanceTime(by: .seconds(4))
+        #expect(connection.isClosed)
+        _ = try channel.finish(acceptAlreadyClosed: true)
     }
 }
