@@ -235,7 +235,10 @@ final class BrokerConnection: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        fail(closedError("the broker closed it"))
+        // A broker refuses a revoked certificate after the handshake, without a word.
+        let mayBeRefused = versions.isEmpty && options.tls?.hasOwnCertificate == true
+        let hint = mayBeRefused ? " at once (this client's certificate may be revoked)" : ""
+        fail(closedError("the broker closed it\(hint)"))
         context.fireChannelInactive()
     }
 

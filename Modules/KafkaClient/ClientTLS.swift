@@ -21,6 +21,10 @@ public struct ClientTLS: Sendable {
     private let serverName: String?
     private let flaw = Flaw()
 
+    var hasOwnCertificate: Bool {
+        if case .own = certificates { true } else { false }
+    }
+
     /// Is told once why changed files are not taken; on the client's event loop.
     public var filesRefused: @Sendable (TLSError) -> Void = { _ in }
 

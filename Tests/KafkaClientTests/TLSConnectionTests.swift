@@ -1,11 +1,13 @@
 import Certificates
 import Glibc
-import KafkaClient
+import KafkaProtocol
 import Model
 import NIOCore
 import Synchronization
 import TLS
 import Testing
+
+@testable import KafkaClient
 
 @Suite struct TLSConnectionTests {
     /// Certificates in a folder of their own, which goes with the value.
@@ -29,7 +31,9 @@ import Testing
             close(file)
         }
 
-        func identity(_ name: String, host: String = "127.0.0.1") throws -> TLSIdentity {
+        func identity(_ name: String, host: String = "127.0.0.1", revoked: String? = nil) throws
+            -> TLSIdentity
+        {
             let made = try authority.issue(
                 CertificateTemplate(commonName: name, hosts: [host], validity: validity)
             )
@@ -39,7 +43,8 @@ import Testing
                 TLSFiles(
                     certificate: "\(path)/\(name).crt",
                     key: "\(path)/\(name).key",
-                    authorities: "\(path)/ca.crt"
+                    authorities: "\(path)/ca.crt",
+                    revoked: revoked
                 )
             )
         }
@@ -106,6 +111,28 @@ import Testing
         #expect(try await complaint(ClientTLS(folder.identity("alice")), broker) == nil)
         let without = try await complaint(ClientTLS(trusting: folder.trust()), broker)
         #expect(without?.description.contains("client certificate") == true, "\(without as Any)")
+        await broker.stop()
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `a client whose certificate is revoked gets a hint`() async throws {
+        let folder = try Folder()
+        let alice = try folder.identity("alice")
+        folder.write("\(alice.certificate.serial)\n", "revoked")
+        let identity = try folder.identity("broker", revoked: "\(folder.path)/revoked")
+        let broker = try await FakeBroker.start(tls: identity, clients: .required)
+        var options = ClientOptions()
+        options.tls = ClientTLS(alice)
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        var said = ""
+        do {
+            let request = MetadataRequest()
+            let _: MetadataResponse = try await client.ask(broker.address, .metadata, request)
+        } catch {
+            said = "\(error)"
+        }
+        #expect(said.contains("may be revoked"), "\(said)")
+        await client.close()
         await broker.stop()
     }
 
