@@ -51,7 +51,10 @@ struct Install: ToolCommand {
     @Option(help: ArgumentHelp("Where the units' drop-ins go.", valueName: "dir"))
     var units = "/etc/systemd/system"
 
-    @Flag(help: "Replace other keys, and longer lists of revoked ones, without asking.")
+    @Flag(help: "Also keep the installed authorities, and what is revoked here.")
+    var keepAuthorities = false
+
+    @Flag(help: "Replace keys, authorities and lists of revoked ones without asking.")
     var yes = false
 
     /// `--etc` as a whole path, because the daemons do not run in the current folder.
@@ -60,10 +63,12 @@ struct Install: ToolCommand {
     }
 
     func perform() async throws {
-        let files = try Self.files(in: folder)
+        var files = try Self.files(in: folder)
         let daemons = try daemons()
         try refuseSharedPorts(daemons)
         let tls = "\(settingsFolder)/tls"
+        if keepAuthorities { files = try files.map { try Self.joined($0, withThatIn: tls) } }
+        try askAboutAuthorities(files, in: tls)
         let others = try files.filter { name, text in
             guard name.hasSuffix(".key"), let old = try SmallFiles.read("\(tls)/\(name)") else {
                 return false
@@ -119,6 +124,51 @@ struct Install: ToolCommand {
             Terminal.put("now restart the daemons here: \(restart)\n")
         } else {
             Terminal.put("now: systemctl reload \(names)\n")
+        }
+    }
+
+    /// A file with the authorities, or the revoked numbers, that only the installed one has.
+    private static func joined(
+        _ file: (name: String, text: String),
+        withThatIn tls: String
+    ) throws -> (name: String, text: String) {
+        var more = try authorities(in: tls, missingFrom: file).map(\.pem)
+        if file.name.hasSuffix("-revoked"), let old = try SmallFiles.read("\(tls)/\(file.name)") {
+            let known = Set(file.text.split(whereSeparator: \.isNewline))
+            for line in old.split(whereSeparator: \.isNewline) where !known.contains(line) {
+                more.append("\(line)\n")
+            }
+        }
+        return (file.name, more.joined() + file.text)
+    }
+
+    /// The installed authorities that a new file would take away.
+    private static func authorities(
+        in tls: String,
+        missingFrom file: (name: String, text: String)
+    ) throws -> [Certificate] {
+        let path = "\(tls)/\(file.name)"
+        guard file.name.hasSuffix("-ca.crt"), let old = try SmallFiles.read(path) else { return [] }
+        let new = (try? Certificate.all(pem: file.text)) ?? []
+        let installed = try certificates(of: path) { try Certificate.all(pem: old) }
+        return installed.filter { !new.contains($0) }
+    }
+
+    /// Asks before the daemons or clients of another authority are shut out.
+    private func askAboutAuthorities(_ files: [(name: String, text: String)], in tls: String) throws
+    {
+        // A damaged file may be replaced.
+        let names = files.filter {
+            (try? Self.authorities(in: tls, missingFrom: $0))?.isEmpty == false
+        }
+        .map(\.name)
+        guard !names.isEmpty else { return }
+        Terminal.say(
+            "\(folder) lacks authorities that \(tls) has in \(names.joined(separator: " and ")). "
+                + "All that they have signed will be refused here; --keep-authorities keeps them."
+        )
+        guard yes || Terminal.confirm("Take them out?") else {
+            throw ToolFailure(.refused, "nothing was changed")
         }
     }
 

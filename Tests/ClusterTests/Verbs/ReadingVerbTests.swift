@@ -63,6 +63,21 @@ extension ClusterTests {
             #expect(result.isSuccess, "\(result.report)")
         }
 
+        @Test func `an authority is taken out only on purpose`() async throws {
+            let script = """
+                \(Self.store); $verb revoke a --out s; $verb init --broker 1=b1 --out new
+                rm */machines/b1/*.yaml
+                put() { $verb install $1/machines/b1 --etc e $2 $3; }
+                count() { test $(cat e/tls/*-ca.crt | grep -c 'BEGIN CERT') = $1; }
+                put s; put new --keep-authorities --yes; put new --keep-authorities; count 4
+                test $(grep -c '# a' e/tls/client-revoked) = 1
+                rm e/tls/client-revoked; put new || true; count 4
+                put new --yes; count 2
+                """
+            let result = try await run("cert", script, input: "")
+            #expect(result.isSuccess, "\(result.report)")
+        }
+
         @Test func `what a client has chosen does not steer the terminal of why`() async throws {
             let journal = """
                 __REALTIME_TIMESTAMP=1781000000000000
