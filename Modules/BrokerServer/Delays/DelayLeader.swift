@@ -99,7 +99,33 @@ final class DelayLeader {
         deliveries.plan()
         letters.plan()
         checks.tick()
-        if ticks % 10 == 0 { moveIfDue() }
+        guard ticks % 10 == 0 else { return }
+        dropRemoved()
+        moveIfDue()
+    }
+
+    /// Gives up messages whose segments are gone, after a lost end of the write-ahead log.
+    ///
+    /// They cannot be moved, so until they were due no later segment could go.
+    private func dropRemoved() {
+        // A damaged entry may have moved them, and its file may be put back.
+        guard let replica = partition.replica, let oldest = held.messages.oldestEntry,
+            oldest < replica.log.firstIndex, replica.isOnlyCopy, !replica.lacksEntries
+        else { return }
+        var found: [UInt64] = []
+        held.messages.visit(before: replica.log.firstIndex) { message in
+            found.append(message.id)
+            return found.count < DueMessageWriter.countMax
+        }
+        let ids = found.filter { busy.insert($0).inserted }
+        guard !ids.isEmpty else { return }
+        partition.propose(ids.map { .remove(id: $0) }) { [weak self] error in
+            guard let self else { return }
+            release(ids)
+            guard error == .none else { return }
+            service.metrics.lost.add(ids.count)
+            service.tellOfRemoved(ids.count, in: partition)
+        }
     }
 }
 

@@ -286,6 +286,16 @@ extension DelayService {
             metadata: fields(partition, lost > 0 ? .entryLost : .messagesWait)
         )
     }
+
+    func tellOfRemoved(_ count: Int, in partition: Partition) {
+        logger.error(
+            """
+            \(count) waiting messages of \(partition.topic)-\(partition.id) are given up: their \
+            segments were removed, and this only copy has lost what became of them
+            """,
+            metadata: fields(partition, .entryLost)
+        )
+    }
 }
 
 /// The metrics of held messages, made once.

@@ -152,7 +152,7 @@ final class DueMessageWriter {
     }
 
     /// Whether a failed read says that this copy no longer has a message.
-    private func isGone(_ id: UInt64, _ error: RaftLogError) -> Bool {
+    func isGone(_ id: UInt64, _ error: RaftLogError) -> Bool {
         if case .entryDamaged(let entry) = error { return !entry.mayBeWhole }
         // Its segment was removed, and a lost end of the log has said where the message went.
         guard case .compacted = error, let entry = leader.held.messages[id]?.entry,

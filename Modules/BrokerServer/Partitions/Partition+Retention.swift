@@ -77,14 +77,15 @@ extension Partition {
         let rules = mayExpire || keepsState ? retention : Retention.never
         let log = rules.limitsBytes ? measuredHistory() : history
         guard
-            let command = rules.command(
-                for: log,
-                now: now,
-                noticed: noticed,
-                stable: lastStableOffset,
-                hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty,
-                isCrowded: mayExpire && isOpenSegmentCrowded
-            )
+            let command = lostTrim
+                ?? rules.command(
+                    for: log,
+                    now: now,
+                    noticed: noticed,
+                    stable: lastStableOffset,
+                    hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty,
+                    isCrowded: mayExpire && isOpenSegmentCrowded
+                )
         else { return false }
         if case .endSegment = command {
             guard segmentEndsUnderWay == 0 else { return false }
@@ -101,6 +102,17 @@ extension Partition {
             observer?.recordsExpired(of: self, bytes: expired)
         }
         return true
+    }
+
+    /// The trim that an only copy has obeyed and then lost with the end of its write-ahead log.
+    ///
+    /// Without it, share groups would wait for records whose files are gone.
+    private var lostTrim: LogCommand? {
+        // A read before cleaned records goes on at the first of them.
+        guard let replica, history.start < logStartOffset, !replica.log.hasCleanedRecords,
+            replica.isOnlyCopy
+        else { return nil }
+        return .trim(logStartOffset)
     }
 
     /// Forgets all records before an offset, as a client has asked.
