@@ -258,6 +258,28 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(.timeLimit(.minutes(2)))
+    func `the flaw of a long pattern is told at a later heartbeat`() async throws {
+        let (broker, client) = try await start()
+        let long = String(repeating: "nothing|", count: 200) + "orders"
+        var request = Self.joining
+        (request.subscribedTopicNames, request.subscribedTopicRegex) = ([], long + "(")
+        var answer = try await send(request, client)
+        #expect(answer.errorCode == 0)
+        // Clients name their pattern only once.
+        request.subscribedTopicRegex = nil
+        while answer.errorCode == 0 {
+            request.memberEpoch = answer.memberEpoch
+            answer = try await send(request, client)
+        }
+        #expect(answer.errorCode == KafkaError.invalidRegularExpression.rawValue)
+        #expect(answer.errorMessage?.contains("missing closing parenthesis") == true)
+        #expect(try await describe(client)?.members.isEmpty == true)
+        (request.memberEpoch, request.subscribedTopicRegex) = (0, long)
+        #expect(try await join(request, client).assignment?.topicPartitions.count == 1)
+        try await broker.stop()
+    }
+
     @Test func `nothing is written that an older broker could not read`() async throws {
         let (broker, client) = try await start(level: FeatureLevel.consumerProtocol - 1)
         let answer = try await send(Self.joining, client)
