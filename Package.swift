@@ -24,7 +24,7 @@ let isPlainCheck = Context.environment["MARTLET_PLAIN_CHECK"] == "1"
 /// The plain `Tools/check` would need longer to optimise these than it would save in their tests.
 let coldIfQuick = [
     "BrokerServer", "KafkaProtocol", "Metadata", "InterBroker", "RaftTransport", "Security", "TLS",
-    "ActivityLog",
+    "ActivityLog", "RaftHost", "Simulation",
 ]
 
 /// The modules that are not on the way of a record through a broker.
@@ -32,7 +32,7 @@ let coldModules = Set([
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
     "ControllerAssembly", "BrokerAssembly", "Controller", "InterBrokerProtocol", "ClusterHarness",
-    "Captures", "Cryptography",
+    "Captures", "Cryptography", "martlet", "kafka-codegen", "martlet-simulate",
 ]).union(Context.environment["MARTLET_QUICK"] == "1" ? coldIfQuick : [])
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -62,7 +62,7 @@ func tool(_ name: String, _ dependencies: Imports = []) -> Target {
         name: name,
         dependencies: dependencies,
         path: "Tools/\(name)",
-        swiftSettings: settings
+        swiftSettings: coldModules.contains(name) ? unoptimised : settings
     )
 }
 
@@ -364,7 +364,7 @@ let testTargets: [Target] = [
     tests("KafkaClient", ["Certificates", "MirrorVerb", nioEmbedded]),
     tests("Activator", ["LogCapture"]),
     tests("RaftHost", counting + ["RecordBatch", "LogCapture", nioEmbedded]),
-    tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS"]),
+    tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS", "TestBuild"]),
     tests("Controller", ["LogCapture", "TestBuild"]),
     tests("BrokerServer", counting + ["LogCapture", "Captures", "Certificates", nioEmbedded]),
     tests("Console", ["Certificates"]),
@@ -439,6 +439,8 @@ let fuzzer: [Target] = [
 
 /// Everything, or what `MARTLET_ONLY=RaftLogTests,RaftHostTests` needs, which builds much faster.
 ///
+/// `MARTLET_WITHOUT` names one test target that `Tools/check` builds later.
+///
 /// Each target also gets its indirect dependencies as direct ones. Without that SwiftPM would not
 /// compile it again when a type there changes its size, and the old code would crash.
 func wanted(_ targets: [Target]) -> [Target] {
@@ -456,7 +458,9 @@ func wanted(_ targets: [Target]) -> [Target] {
         let own = direct[target.name, default: []]
         target.dependencies += withAllBelow(own).subtracting(own).sorted().map { .target(name: $0) }
     }
-    guard let only = Context.environment["MARTLET_ONLY"] else { return targets }
+    guard let only = Context.environment["MARTLET_ONLY"] else {
+        return targets.filter { $0.name != Context.environment["MARTLET_WITHOUT"] }
+    }
     let needed = withAllBelow(Set(only.split(separator: ",").map(String.init) + ["SerialRunTests"]))
     return targets.filter { needed.contains($0.name) }
 }

@@ -232,6 +232,7 @@ struct MemoryInode {
     private func grow(_ bytes: inout [UInt8], to size: Int) {
         guard size > bytes.count else { return }
         // An array is copied at once; `repeatElement` would be appended byte by byte.
-        bytes += [UInt8](repeating: 0, count: size - bytes.count)
+        let zeros = [UInt8](repeating: 0, count: size - bytes.count)
+        if bytes.isEmpty { bytes = zeros } else { bytes += zeros }
     }
 }

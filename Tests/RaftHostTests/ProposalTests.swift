@@ -87,7 +87,7 @@ import Testing
         cluster.settle()
     }
 
-    @Test(.enabled(if: TestBuild.isOptimised))
+    @Test(.enabled(if: TestBuild.isBrokerOptimised))
     func `a steady proposal asks for no heap memory, nor does its answer`() throws {
         let cluster = HostCluster(hosts: 1)
         try cluster.startGroup()

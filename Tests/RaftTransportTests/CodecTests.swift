@@ -3,6 +3,7 @@ import NIOCore
 import Raft
 import RaftHost
 import RaftLog
+import TestBuild
 import Testing
 
 @testable import RaftTransport
@@ -422,7 +423,8 @@ private final class HugePayload: PayloadStorage {
     @Test func `records of random bytes never trap`() {
         var random = Generator(state: 4711)
         var refused = 0
-        for _ in 0..<200_000 {
+        let count = TestSize.isQuick ? 20_000 : 200_000
+        for _ in 0..<count {
             var bytes: [UInt8] = []
             for _ in 0..<(1 + random.next() % 40) {
                 let value = random.next()
@@ -434,7 +436,7 @@ private final class HugePayload: PayloadStorage {
             if (try? reader.read(records(bytes), into: &contents)) == nil { refused += 1 }
             #expect(contents.messages.allSatisfy { $0.message.isAcceptableFromPeer })
         }
-        #expect(refused > 100_000)
+        #expect(refused > count / 2)
     }
 
     @Test func `counts and lengths beyond the frame are refused`() {

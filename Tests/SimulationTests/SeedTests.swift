@@ -7,7 +7,7 @@ import Testing
 /// Whole clusters in one thread, from seeds.
 @Suite struct SeedTests {
     /// `MARTLET_SEEDS` sets another number of runs, `MARTLET_STEPS` another length.
-    static let seeds = Int(TestSize.number("MARTLET_SEEDS") ?? (TestSize.isQuick ? 20 : 200))
+    static let seeds = Int(TestSize.number("MARTLET_SEEDS") ?? (TestSize.isQuick ? 2 : 200))
     static let steps = Int(TestSize.number("MARTLET_STEPS") ?? 20_000)
 
     /// Half of the runs are held to the model, too: these take nearly twice as long.
@@ -43,16 +43,7 @@ import Testing
                 )
             }
         }
-        // Among few seeds, chance decides how often something happens: then once is enough.
-        let few = results.count < 200 ? 0 : results.count / 10
-        #expect(results.count { $0.rests > 100 } > few, "groups rest for long")
-        #expect(results.count { $0.catchUps > 10 } > few, "replicas catch up")
-        #expect(results.count { $0.cleanedLogs > 3 } > few, "logs are cleaned")
-        #expect(results.count { $0.fullLogs > 0 } >= results.count / 100, "logs fill their disks")
-        let damaged = results.count { result in
-            result.faults.contains { $0.kind == .entryDamage && $0.count > 0 }
-        }
-        #expect(damaged > few, "entries are damaged")
+        if results.count >= 20 { Self.expectVariety(among: results) }
         let events = results.reduce(0) { $0 + $1.steps }
         let seconds = (ContinuousClock.now - start) / .seconds(1)
         print(
@@ -64,7 +55,20 @@ import Testing
         )
     }
 
-    @Test(arguments: [3, 11] as [UInt64])
+    private static func expectVariety(among results: [SimulationResult]) {
+        // Among few seeds, chance decides how often something happens: then once is enough.
+        let few = results.count < 200 ? 0 : results.count / 10
+        #expect(results.count { $0.rests > 100 } > few, "groups rest for long")
+        #expect(results.count { $0.catchUps > 10 } > few, "replicas catch up")
+        #expect(results.count { $0.cleanedLogs > 3 } > few, "logs are cleaned")
+        #expect(results.count { $0.fullLogs > 0 } >= results.count / 100, "logs fill their disks")
+        let damaged = results.count { result in
+            result.faults.contains { $0.kind == .entryDamage && $0.count > 0 }
+        }
+        #expect(damaged > few, "entries are damaged")
+    }
+
+    @Test(.disabled(if: TestSize.isQuick, "is slow without the optimiser"), arguments: [3, 11])
     func `a seed does the same in two processes`(seed: UInt64) throws {
         // Hashing is seeded per process: what depends on it would differ.
         let first = try Self.simulate(seed)

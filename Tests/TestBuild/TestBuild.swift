@@ -6,6 +6,6 @@ public enum TestBuild {
     /// only with it. A test cannot tell by its own module, which is never optimised.
     public static var isOptimised: Bool { !_isDebugAssertConfiguration() }
 
-    /// The same for BrokerServer, which the plain check does not optimise.
+    /// The same for BrokerServer and RaftHost, which the plain check does not optimise.
     public static var isBrokerOptimised: Bool { isOptimised && !TestSize.isQuick }
 }
