@@ -62,9 +62,12 @@ extension FuzzTarget {
         }
     } _: { bytes in
         let limit = 1 << 16
-        guard let first = bytes.first, let codec = CompressionCodec(rawValue: Int(first % 5)),
-            let plain = try? codec.decompress(Array(bytes[1...]), limit: limit)
-        else { return 0 }
+        guard let first = bytes.first, let codec = CompressionCodec(rawValue: Int(first % 5)) else {
+            return 0
+        }
+        let packed = Array(bytes[1...])
+        _ = packed.withUnsafeBytes { codec.needsRepacking($0, limit: limit) }
+        guard let plain = try? codec.decompress(packed, limit: limit) else { return 0 }
         precondition(plain.count <= limit, "\(codec) gives \(plain.count) bytes")
         return plain.count + 1
     }
