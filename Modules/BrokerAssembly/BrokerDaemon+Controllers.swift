@@ -74,8 +74,9 @@ extension BrokerDaemon {
                 listeners: listenerAddresses
             )
         )
-        configuration.adopt = { cluster in
+        configuration.adopt = { [common] cluster in
             for directory in directories.all { try directory.log.adopt(cluster) }
+            common.nameInJournal(cluster)
         }
         configuration.orders = orders
         configuration.logAge = Self.logAge(of: directories.first, groups)

@@ -142,6 +142,7 @@ public final class BrokerDaemon: Sendable {
             ; move \(path) away\(newDisk) and start brokerd again: the other copies of its \
             partitions fill an empty directory. Keep the old one if anything has no other copy
             """
+        if let cluster = state.clusterID { common.nameInJournal(cluster) }
         return try common.openLog(
             shards: shardMap,
             cluster: state.clusterID,

@@ -77,6 +77,7 @@ extension ControllerDaemon {
     ) async throws {
         let parts = try recovered.get()
         try parts.raft.directory.adopt(cluster)
+        common.nameInJournal(cluster)
         let identity = GroupIdentity.metadata(node, members: members)
         setAddresses(from: identity)
         let started = parts.raft.manager.eventLoop.flatSubmit { () -> EventLoopFuture<Void> in

@@ -97,7 +97,10 @@ public final class ControllerDaemon: Sendable {
             if let reason = Self.refusal(ofData: log.identity.node, by: settings.controllerID) {
                 throw DaemonFailure(status: .config, reason: "\(settings.dataDirectory) \(reason)")
             }
-            if let cluster = directory.cluster { store.setClusterID(cluster) }
+            if let cluster = directory.cluster {
+                store.setClusterID(cluster)
+                common.nameInJournal(cluster)
+            }
             do {
                 try manager.recover(log, stateMachine: machine) {
                     common.progress.step("replaying the metadata log")

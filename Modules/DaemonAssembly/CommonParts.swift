@@ -87,6 +87,9 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         files = DaemonDisk.files(at: settings.dataDirectory, settings.log)
     }
 
+    /// Names the daemon's cluster in all further entries of the journal.
+    public func nameInJournal(_ cluster: ClusterID) { start.pipeline.setCluster("\(cluster)") }
+
     /// Runs the daemon's services until it ends.
     ///
     /// - Parameters:

@@ -80,6 +80,8 @@ public struct AuditTrail: Sendable {
         public var journalText: String?
         /// Whether it is a change so old that the controllers cannot vouch for it any more.
         public var isForgotten = false
+        /// The id of its cluster, if that is not the one that was asked; nothing is compared then.
+        public var otherCluster: String?
     }
 
     /// What the controllers know.
@@ -88,11 +90,14 @@ public struct AuditTrail: Sendable {
         public var changes: [KnownChange]
         /// Of changes up to this version they may have forgotten some.
         public var forgotten: Int64
+        /// The id of their cluster.
+        public var cluster: String?
 
         /// Describes it.
-        public init(changes: [KnownChange], forgotten: Int64) {
+        public init(changes: [KnownChange], forgotten: Int64, cluster: String? = nil) {
             self.changes = changes
             self.forgotten = forgotten
+            self.cluster = cluster
         }
     }
 
@@ -114,7 +119,12 @@ public struct AuditTrail: Sendable {
             // Two sources may have the same journal.
             guard AuditEvent(field: { entry.fields[$0] }) != nil, seen.insert(entry.fields).inserted
             else { continue }
-            if let version = entry.number(AuditEvent.changeField) {
+            if let own = known?.cluster, let other = entry.cluster, other != own {
+                // It is shown, so that nobody can hide a line by this field.
+                var line = Line(entry)
+                line.otherCluster = other
+                lines.append(line)
+            } else if let version = entry.number(AuditEvent.changeField) {
                 byVersion[version, default: []].append(entry)
             } else {
                 lines.append(Line(entry))

@@ -27,6 +27,10 @@ public struct JournalEntry: Equatable, Sendable {
     /// Possible times; the range is so small that sums never overflow.
     private static let times: Range<Int64> = 0..<(1 << 60)
 
+    /// The id of its writer's cluster; nil early in a start, and before release 0.10.26.
+    var cluster: String? { fields[LogEntry.clusterField] }
+    /// What tells the process that wrote it from all others.
+    var writer: [String?] { ["_HOSTNAME", "_BOOT_ID", "_PID"].map { fields[$0] } }
     /// The Raft group in the entry.
     var group: UInt64? { number("MARTLET_GROUP").flatMap { UInt64(exactly: $0) } }
     func number(_ field: String) -> Int64? { fields[field].flatMap { Int64($0) } }
@@ -40,9 +44,7 @@ public struct JournalEntry: Equatable, Sendable {
     }
 
     /// Whether one process wrote both entries.
-    func hasWriter(of other: JournalEntry) -> Bool {
-        ["_HOSTNAME", "_BOOT_ID", "_PID"].allSatisfy { fields[$0] == other.fields[$0] }
-    }
+    func hasWriter(of other: JournalEntry) -> Bool { writer == other.writer }
 
     /// Whether it tells of the end of the process that wrote an earlier entry.
     func ends(writerOf earlier: JournalEntry) -> Bool {

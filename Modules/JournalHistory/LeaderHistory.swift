@@ -48,8 +48,9 @@ public struct LeaderHistory: Sendable {
 
     /// Reads the entries of any number of journals, in any order.
     public init(of subject: Subject, in entries: [JournalEntry]) {
-        let group = Self.group(of: subject, in: entries)
-        let entries = entries.sorted { $0.time < $1.time }
+        let own = entries.keeping(cluster: entries.newestCluster(with: subject))
+        let group = Self.group(of: subject, in: own)
+        let entries = own.sorted { $0.time < $1.time }
             .withoutOtherClusters(than: subject, group: group)
         let nodes = NodeJournals(of: subject, in: entries)
         var leaders: [UInt64: Leader] = [:]

@@ -1,8 +1,26 @@
+// After its installation each machine is a cluster of its own, with the same numbers for daemons,
+// groups and changes. Its journal keeps these entries when it joins another cluster.
 extension [JournalEntry] {
+    /// The cluster of the newest entry about a partition; for the controllers, the one named last.
+    func newestCluster(with subject: LeaderHistory.Subject) -> String? {
+        lazy.filter { entry in
+            guard case .partition(let topic, let number) = subject else {
+                return entry.cluster != nil
+            }
+            return entry.isAbout(topic, number)
+        }.max { $0.time < $1.time }?.cluster
+    }
+
+    /// Leaves out the entries of processes that name another cluster; nil leaves out none.
+    func keeping(cluster: String?) -> Self {
+        guard let cluster else { return self }
+        let strangers = Set(lazy.filter { ($0.cluster ?? cluster) != cluster }.map(\.writer))
+        return filter { $0.cluster == cluster || !strangers.contains($0.writer) }
+    }
+
     /// Leaves out what seems to come from another cluster; the entries are in order of time.
     ///
-    /// After its installation each machine is a cluster of its own, with the same numbers for
-    /// brokers and groups. Entries do not name their cluster, so not all of them are found.
+    /// This is for entries that do not name their cluster. Not all of them are found.
     func withoutOtherClusters(than subject: LeaderHistory.Subject, group: UInt64?) -> Self {
         guard case .partition(let topic, let number) = subject, let group else { return self }
         var times: [UnitBroker: (first: Int64, last: Int64)] = [:]

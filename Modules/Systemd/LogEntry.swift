@@ -14,6 +14,9 @@ public struct LogEntry: Equatable, Sendable {
         let key: String
     }
 
+    /// The field with the id of the writer's cluster; it is missing until the writer knows that.
+    public static let clusterField = "MARTLET_CLUSTER"
+
     /// The largest message and field value, in bytes; longer ones are cut.
     static let textBytesMax = 16 * 1024
 
@@ -22,7 +25,7 @@ public struct LogEntry: Equatable, Sendable {
     /// The exact text.
     public let message: String
     /// Fields sorted by name.
-    public let fields: [Field]
+    public private(set) var fields: [Field]
     /// The logger's label.
     public let label: String
     /// `Module/File.swift`.
@@ -68,6 +71,15 @@ public struct LogEntry: Equatable, Sendable {
 
     /// The value of a field, by its name in the journal.
     public func value(of name: String) -> String? { fields.first { $0.name == name }?.value }
+
+    /// The entry with the id of a cluster, if there is one.
+    func naming(_ cluster: String?) -> LogEntry {
+        guard let cluster else { return self }
+        var entry = self
+        let place = fields.count { $0.name < Self.clusterField }
+        entry.fields.insert(Self.field(Self.clusterField, cluster), at: place)
+        return entry
+    }
 
     private static func field(_ key: String, _ value: String) -> Field {
         let value = cut(value)

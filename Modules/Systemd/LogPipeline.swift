@@ -68,6 +68,7 @@ public final class LogPipeline: Sendable {
     private let entriesMax: Int
     private let auditEntriesMax: Int
     private let observer = Mutex<Observer?>(nil)
+    private let cluster = Mutex<String?>(nil)
 
     /// Starts the logger thread.
     public convenience init(sink: any LogSink, level: Logger.Level = .info) {
@@ -112,6 +113,9 @@ public final class LogPipeline: Sendable {
     public func observe(_ observe: @escaping @Sendable (LogEntry) -> Void) {
         observer.withLock { $0 = Observer(observe: observe) }
     }
+
+    /// Writes the id of a cluster into all further entries, see ``LogEntry/clusterField``.
+    public func setCluster(_ id: String) { cluster.withLock { $0 = id } }
 
     /// Queues an entry, or drops and counts it.
     public func append(_ entry: LogEntry) {
@@ -187,14 +191,15 @@ public final class LogPipeline: Sendable {
                 queue.unreportedAudit = 0
                 return (items, notices, queue.isClosed)
             }
+            let cluster = cluster.withLock { $0 }
             var waiting: [WakeSignal] = []
             for item in items {
                 switch item {
-                case .entry(let entry): sink.write(entry)
+                case .entry(let entry): sink.write(entry.naming(cluster))
                 case .flushed(let semaphore): waiting.append(semaphore)
                 }
             }
-            for notice in notices { sink.write(notice) }
+            for notice in notices { sink.write(notice.naming(cluster)) }
             for semaphore in waiting { semaphore.signal() }
             if isClosed { return }
         }

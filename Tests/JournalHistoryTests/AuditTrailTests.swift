@@ -54,6 +54,19 @@ import Testing
         #expect(texts == ["one (User:alice)", "two (User:alice)"])
     }
 
+    @Test func `a line of another cluster is no flaw, and stands for no change`() throws {
+        let entries = [
+            try entry(1, "earlier", change: 1, ["MARTLET_CLUSTER": "old"]),
+            try entry(2, "one", change: 1, ["MARTLET_CLUSTER": "own"]),
+            try entry(3, "two", change: 2, ["MARTLET_CLUSTER": "forged"]),
+        ]
+        let changes = [change(1, at: 2, "one"), change(2, at: 4, "two")]
+        let known = AuditTrail.Known(changes: changes, forgotten: 0, cluster: "own")
+        let trail = AuditTrail(entries, known: known)
+        #expect(flaws(trail) == ["earlier: -", "one: -", "two: -", "two: missing"])
+        #expect(trail.lines.map(\.otherCluster) == ["old", nil, "forged", nil])
+    }
+
     @Test func `a line that is missing, altered or invented shows`() throws {
         let entries = [
             try entry(30, "three", change: 3), try entry(10, "one", change: 1),

@@ -75,6 +75,7 @@ struct Audit: ToolCommand {
     /// What the controllers know, and the cluster's machines if their journals are to be read.
     private func ask(since start: Int64) async -> (AuditTrail.Known?, hosts: [String]) {
         var hosts: [String] = []
+        var id: String?
         do {
             let list = try await cluster.withClient("martlet-audit") { client in
                 if !local, !journals.areNamed {
@@ -82,6 +83,7 @@ struct Audit: ToolCommand {
                     hosts = (quorum?.controllers ?? []).compactMap(\.address?.host)
                     hosts += await client.brokerAddresses().values.map(\.host)
                 }
+                id = try await client.describe(topics: []).clusterID
                 return try await client.changes(since: max(0, start - Self.skewMilliseconds))
             }
             for loss in list.dropped {
@@ -94,7 +96,7 @@ struct Audit: ToolCommand {
                 )
             }
             let changes = list.changes.map(KnownChange.init)
-            return (AuditTrail.Known(changes: changes, forgotten: list.forgotten), hosts)
+            return (.init(changes: changes, forgotten: list.forgotten, cluster: id), hosts)
         } catch {
             let reason = (error as? ToolFailure)?.message ?? "\(error)"
             Terminal.say(
@@ -108,6 +110,9 @@ struct Audit: ToolCommand {
         for line in lines {
             let time = JournalClock.full(line.time)
             print(printable("\(time)  \(line.host ?? "-")  \(line.textWithUser)"))
+            if let other = line.otherCluster {
+                print("    of another cluster, \(printable(other)): not compared")
+            }
             switch line.flaw {
             case nil: break
             case .missing:
@@ -117,7 +122,7 @@ struct Audit: ToolCommand {
             case .unknown: print("    UNKNOWN: only the journal has this, the controllers do not")
             }
         }
-        let changes = lines.count { $0.version != nil }
+        let changes = lines.count { $0.version != nil && $0.otherCluster == nil }
         let flaws = lines.count { $0.flaw != nil }
         let forgotten = lines.count { $0.isForgotten }
         let old = forgotten == 0 ? "" : "\(Words.grouped(forgotten)) too old to compare, "
@@ -163,6 +168,8 @@ private struct LineJSON: Encodable {
     /// `missing`, `altered` or `unknown`; left out if nothing is wrong.
     var flaw: String?
     var journalText: String?
+    /// Left out if the line is of the cluster that was asked.
+    var otherCluster: String?
 
     init(_ line: AuditTrail.Line) {
         time = line.time / 1_000
@@ -176,5 +183,6 @@ private struct LineJSON: Encodable {
         version = line.version
         flaw = line.flaw?.rawValue
         journalText = line.journalText
+        otherCluster = line.otherCluster
     }
 }

@@ -86,6 +86,10 @@ t "the journal tells what the controllers keep" martlet audit
 audit=$(martlet audit)
 has "who deleted it" "$(grep "Deleted topic audited" <<<"$audit")" "(User:ANONYMOUS at 127.0.0.1)"
 has "all is compared" "$audit" "all as the controllers keep them"
+cluster=$(martlet cluster status | awk '$1 == "cluster" { print $2 }')
+for daemon in brokerd controllerd; do
+    has "$daemon names its cluster" "$(journalctl -t $daemon "MARTLET_CLUSTER=$cluster")" Leading
+done
 refuses "a journal without those lines is found out" martlet audit --file /tmp/export
 has "by what is missing" "$(cat /tmp/o)" "MISSING"
 finish
