@@ -371,8 +371,8 @@ let testTargets: [Target] = [
     tests("DaemonAssembly", ["Certificates", "LogCapture"]),
     shared("TestBuild"),
     // All tests are one executable, and this makes them run one at a time.
-    .target(name: "SerialRun", path: "Tests/SerialRun"),
-    tests("SerialRun"),
+    .target(name: "TestSetup", path: "Tests/TestSetup"),
+    tests("TestSetup"),
     // Log lines that are kept.
     shared("LogCapture", [logging]),
     captures,
@@ -461,7 +461,7 @@ func wanted(_ targets: [Target]) -> [Target] {
     guard let only = Context.environment["MARTLET_ONLY"] else {
         return targets.filter { $0.name != Context.environment["MARTLET_WITHOUT"] }
     }
-    let needed = withAllBelow(Set(only.split(separator: ",").map(String.init) + ["SerialRunTests"]))
+    let needed = withAllBelow(Set(only.split(separator: ",").map(String.init) + ["TestSetupTests"]))
     return targets.filter { needed.contains($0.name) }
 }
 

@@ -1,8 +1,8 @@
 import Synchronization
 import Testing
 
-/// Fails if a later Swift Testing ignores the variable that `SerialRun` sets.
-@Suite struct SerialRunTests {
+/// Fails if a later Swift Testing ignores the variable that `TestSetup` sets.
+@Suite struct TestSetupTests {
     private static let running = Atomic(0)
 
     @Test(arguments: 0..<16)

@@ -1,1 +1,0 @@
-// Linking this target makes Swift Testing run one test at a time. There is nothing to call.
