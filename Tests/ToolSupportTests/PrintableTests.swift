@@ -15,4 +15,12 @@ import Testing
         table.add(["a\nb", "open"])
         #expect(table.text == "id    state\na\\nb  open\n")
     }
+
+    @Test func `one very long cell does not widen the other lines`() {
+        let long = String(repeating: "x", count: 1_000)
+        var table = TextTable(["id", "state"])
+        table.add([long, "open"])
+        table.add(["a", "open"])
+        #expect(table.text == "id  state\n\(long)  open\na   open\n")
+    }
 }

@@ -120,6 +120,8 @@ public enum Terminal {
 public struct TextTable {
     private var rows: [[String]] = []
     private let rightAligned: Set<Int>
+    /// A longer cell does not widen its column, or one name could make every line huge.
+    private static let widthMax = 300
 
     /// Starts with the columns' heads; numbers look best aligned to the right.
     public init(_ heads: [String], rightAligned: Set<Int> = []) {
@@ -136,13 +138,14 @@ public struct TextTable {
         for row in rows {
             for (column, cell) in row.enumerated() {
                 if column == widths.count { widths.append(0) }
-                widths[column] = max(widths[column], cell.count)
+                let width = cell.count
+                if width <= Self.widthMax { widths[column] = max(widths[column], width) }
             }
         }
         return rows.map { row in
             var line = ""
             for (column, cell) in row.enumerated() {
-                let blanks = String(repeating: " ", count: widths[column] - cell.count)
+                let blanks = String(repeating: " ", count: max(0, widths[column] - cell.count))
                 line += (column == 0 ? "" : "  ")
                 line += rightAligned.contains(column) ? blanks + cell : cell + blanks
             }
