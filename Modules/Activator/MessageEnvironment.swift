@@ -15,7 +15,7 @@ enum MessageEnvironment {
     /// The file; nil if the key and the headers are too large for it.
     static func file(of message: SharedRecord) -> [UInt8]? {
         let record = message.record
-        guard record.headers.count <= headersMax else { return nil }
+        guard record.packedHeaders.count <= headersMax else { return nil }
         var lines = [
             "MARTLET_TOPIC=\(message.partition.topic)",
             "MARTLET_PARTITION=\(message.partition.partition)",
@@ -26,7 +26,7 @@ enum MessageEnvironment {
         if record.value == nil { lines.append("MARTLET_VALUE_IS_NULL=1") }
         var values: [String: [UInt8]] = [:]
         values["KEY"] = record.key
-        for header in record.headers {
+        for header in record.packedHeaders {
             guard header.key.count <= bytesMax else { return nil }
             // Of two headers with one name the last one counts, as in Kafka's clients.
             values["HEADER_\(name(header.key))"] = header.value ?? []

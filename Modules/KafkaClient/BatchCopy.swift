@@ -84,7 +84,7 @@ public struct BatchCopy: Sendable {
             builder.append(
                 key: record.key,
                 value: record.value,
-                headers: record.headers,
+                packedHeaders: record.packedHeaders,
                 timestamp: record.timestamp
             )
             let next = record.offset + 1

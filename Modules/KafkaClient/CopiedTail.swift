@@ -51,8 +51,8 @@ public struct CopiedTail: Sendable {
         add(record.timestamp)
         add(record.key)
         add(record.value)
-        add(Int64(record.headers.count))
-        for header in record.headers {
+        add(Int64(record.packedHeaders.count))
+        for header in record.packedHeaders {
             add(header.key)
             add(header.value)
         }

@@ -15,7 +15,10 @@ public struct FetchedRecord: Equatable, Sendable {
     /// Its value; nil is a tombstone.
     public let value: [UInt8]?
     /// Its headers.
-    public let headers: [Record.Header]
+    public let packedHeaders: PackedHeaders
+
+    /// Its headers, unpacked anew by each call: that takes about 100 bytes for each of them.
+    public var headers: [Record.Header] { Array(packedHeaders) }
 }
 
 /// A batch as it was fetched: nothing behind the header is looked at until asked for.
@@ -117,8 +120,8 @@ public struct FetchedBatch: Sendable {
         guard hasRecords else { return true }
         guard let plain = try decompressed(bytesMax: bytesMax) else { return false }
         var iterator = RecordIterator(plain, count: header.recordCount, headersMax: headersMax)
-        while let record = iterator.next() {
-            let found = fetched(record)
+        while let (record, headers) = iterator.nextPacked() {
+            let found = fetched(record, headers)
             if found.offset >= start { body(found) }
         }
         guard !iterator.isDamaged else { throw bad("its records end early") }
@@ -141,14 +144,14 @@ public struct FetchedBatch: Sendable {
     }
 
     /// Gives one of its records its offset and its time.
-    func fetched(_ record: Record) -> FetchedRecord {
+    func fetched(_ record: Record, _ headers: PackedHeaders) -> FetchedRecord {
         FetchedRecord(
             offset: header.baseOffset.rawValue &+ Int64(record.offsetDelta),
             timestamp: header.attributes.contains(.logAppendTime)
                 ? header.maxTimestamp : header.baseTimestamp &+ record.timestampDelta,
             key: record.key,
             value: record.value,
-            headers: record.headers
+            packedHeaders: headers
         )
     }
 
@@ -167,7 +170,7 @@ public struct FetchedBatch: Sendable {
                 return "\(error)"
             }
         }
-        var iterator = RecordIterator(plain, count: header.recordCount)
+        var iterator = RecordIterator(plain, count: header.recordCount, headersMax: 0)
         var last: Int32 = -1
         while let record = iterator.next() {
             guard record.offsetDelta > last, record.offsetDelta <= header.lastOffsetDelta else {

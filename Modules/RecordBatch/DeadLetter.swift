@@ -117,6 +117,22 @@ public struct DeadLetter: Equatable, Sendable {
         )
     }
 
+    /// The same for packed headers, of which it keeps only those that it reads.
+    public init?(packed headers: PackedHeaders) {
+        var last: [Record.Header] = []
+        for header in headers where Self.headerNames.contains(header.key) {
+            last.removeAll { $0.key == header.key }
+            last.append(header)
+        }
+        self.init(last)
+    }
+
+    private static let headerNames: [[UInt8]] = [
+        MartletHeader.deadLetterReason, MartletHeader.deliveryCount, MartletHeader.deadLetterTopic,
+        MartletHeader.deadLetterPartition, MartletHeader.deadLetterOffset,
+        MartletHeader.deadLetterGroup, MartletHeader.deadLetterTimestamp,
+    ].map { Array($0.utf8) }
+
     /// The headers of the dead letter: those of the message, then what is said here.
     ///
     /// What the message claims of itself under the same names is left out, and so are its requests

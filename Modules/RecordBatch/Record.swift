@@ -67,6 +67,14 @@ public struct RecordIterator: IteratorProtocol {
 
     /// The next record, or nil at the end.
     public mutating func next() -> Record? {
+        guard let found = nextPacked() else { return nil }
+        var record = found.record
+        if found.headers.count > 0 { record.headers = Array(found.headers) }
+        return record
+    }
+
+    /// The next record without its headers, and these beside it; nil at the end.
+    public mutating func nextPacked() -> (record: Record, headers: PackedHeaders)? {
         guard remaining > 0, !isDamaged else { return nil }
         remaining -= 1
         var position = self.position
@@ -80,7 +88,7 @@ public struct RecordIterator: IteratorProtocol {
         _ bytes: UnsafeRawBufferPointer,
         at position: inout Int,
         _ headersMax: Int
-    ) -> Record? {
+    ) -> (record: Record, headers: PackedHeaders)? {
         guard let length = Varint.read(bytes, at: &position), length >= 0,
             length <= Int64(bytes.count - position)
         else { return nil }
@@ -96,35 +104,40 @@ public struct RecordIterator: IteratorProtocol {
             let count = Varint.read(inner, at: &position), count >= 0,
             count <= Int64(end - position)
         else { return nil }
-        var headers: [Record.Header] = []
-        for _ in 0..<count {
-            guard let name = readBytes(inner, at: &position), let name,
-                let content = readBytes(inner, at: &position)
+        let keptCount = min(Int(count), headersMax)
+        var kept = position..<position
+        for number in 0..<Int(count) {
+            guard let name = skipBytes(inner, at: &position), name != nil,
+                skipBytes(inner, at: &position) != nil
             else { return nil }
-            if headers.count < headersMax {
-                headers.append(Record.Header(key: name, value: content))
-            }
+            if number < keptCount { kept = kept.lowerBound..<position }
         }
         guard position == end else { return nil }
-        return Record(
+        let record = Record(
             key: key,
             value: value,
-            headers: headers,
             offsetDelta: offsetDelta,
             timestampDelta: timestampDelta
         )
+        return (record, PackedHeaders(bytes: [UInt8](inner[kept]), count: keptCount))
     }
 
     /// A length and as many bytes: nil when damaged, `.some(nil)` for a null.
-    private static func readBytes(
+    static func readBytes(_ bytes: UnsafeRawBufferPointer, at position: inout Int) -> [UInt8]?? {
+        guard let place = skipBytes(bytes, at: &position) else { return nil }
+        return .some(place.map { [UInt8](bytes[$0]) })
+    }
+
+    /// The same, but it only says where the bytes lie.
+    private static func skipBytes(
         _ bytes: UnsafeRawBufferPointer,
         at position: inout Int
-    ) -> [UInt8]?? {
+    ) -> Range<Int>?? {
         guard let length = Varint.read(bytes, at: &position) else { return nil }
         if length < 0 { return .some(nil) }
         guard length <= Int64(bytes.count - position) else { return nil }
         let end = position + Int(length)
         defer { position = end }
-        return [UInt8](bytes[position..<end])
+        return position..<end
     }
 }

@@ -35,12 +35,32 @@ public struct RecordBatchBuilder {
         headers: [Record.Header] = [],
         timestamp: Int64
     ) {
+        add(key, value, headers, headerCount: headers.count, timestamp)
+    }
+
+    /// Adds a record of another batch, without unpacking all of its headers at once.
+    public mutating func append(
+        key: [UInt8]?,
+        value: [UInt8]?,
+        packedHeaders: PackedHeaders,
+        timestamp: Int64
+    ) {
+        add(key, value, packedHeaders, headerCount: packedHeaders.count, timestamp)
+    }
+
+    private mutating func add(
+        _ key: [UInt8]?,
+        _ value: [UInt8]?,
+        _ headers: some Sequence<Record.Header>,
+        headerCount: Int,
+        _ timestamp: Int64
+    ) {
         let base = baseTimestamp ?? timestamp
         baseTimestamp = base
         maxTimestamp = max(maxTimestamp, timestamp)
         let delta = timestamp &- base
         var size = 1 + Varint.size(delta) + Varint.size(Int64(count))
-        size += Self.size(key) + Self.size(value) + Varint.size(Int64(headers.count))
+        size += Self.size(key) + Self.size(value) + Varint.size(Int64(headerCount))
         for header in headers { size += Self.size(header.key) + Self.size(header.value) }
         Varint.append(Int64(size), to: &bytes)
         let start = bytes.count
@@ -49,7 +69,7 @@ public struct RecordBatchBuilder {
         Varint.append(Int64(count), to: &bytes)
         append(key)
         append(value)
-        Varint.append(Int64(headers.count), to: &bytes)
+        Varint.append(Int64(headerCount), to: &bytes)
         for header in headers {
             append(header.key)
             append(header.value)

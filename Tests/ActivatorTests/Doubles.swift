@@ -24,7 +24,7 @@ func message(
             timestamp: 9,
             key: key,
             value: value,
-            headers: headers
+            packedHeaders: PackedHeaders(headers)
         ),
         deliveryCount: 2,
         excess: excess

@@ -195,7 +195,7 @@ import Testing
             timestamp: 1,
             key: nil,
             value: Array(value.utf8),
-            headers: []
+            packedHeaders: PackedHeaders()
         )
     }
 

@@ -223,10 +223,16 @@ import Testing
             timestamp: 11,
             key: [1],
             value: long,
-            headers: [header, header]
+            packedHeaders: PackedHeaders([header, header])
         )
         let empty = (Int64(2)...5).map {
-            FetchedRecord(offset: $0, timestamp: $0 + 10, key: nil, value: nil, headers: [])
+            FetchedRecord(
+                offset: $0,
+                timestamp: $0 + 10,
+                key: nil,
+                value: nil,
+                packedHeaders: PackedHeaders()
+            )
         }
         #expect(found.records.map(\.record) == [whole] + empty)
     }

@@ -65,12 +65,12 @@ struct RecordFormat: Sendable {
             case .field("v"), .field("s"): output += record.value ?? []
             case .field("K"): output += String(record.key?.count ?? -1).utf8
             case .field("S"): output += String(record.value?.count ?? -1).utf8
-            case .field: append(record.headers, to: &output)
+            case .field: append(record.packedHeaders, to: &output)
             }
         }
     }
 
-    private func append(_ headers: [Record.Header], to output: inout [UInt8]) {
+    private func append(_ headers: PackedHeaders, to output: inout [UInt8]) {
         for (place, header) in headers.enumerated() {
             if place > 0 { output.append(UInt8(ascii: ",")) }
             output += header.key

@@ -96,7 +96,7 @@ struct EntryPrinter {
         guard let plain = try? codec.decompress(packed, limit: recordsBytesMax) else {
             return ([], "its \(codec.name) cannot be decompressed")
         }
-        var iterator = RecordIterator(plain, count: header.recordCount)
+        var iterator = RecordIterator(plain, count: header.recordCount, headersMax: 0)
         var records: [ReadRecord] = []
         while let record = iterator.next() {
             records.append(

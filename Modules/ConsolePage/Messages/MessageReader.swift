@@ -163,9 +163,9 @@ struct MessageReader {
             let limit = max(Self.batchBytesMax, size)
             let fits = try batch.forEachRecord(bytesMax: limit, headersMax: Self.headersMax) {
                 record in
-                if record.headers.count == Self.headersMax { isCut = true }
+                if record.packedHeaders.count == Self.headersMax { isCut = true }
                 plainBytes += 16 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
-                for header in record.headers {
+                for header in record.packedHeaders {
                     plainBytes += 16 + header.key.count + (header.value?.count ?? 0)
                 }
                 guard range.contains(record.offset), isBackwards || kept.count < countMax else {

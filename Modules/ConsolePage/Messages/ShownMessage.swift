@@ -47,13 +47,13 @@ struct ShownMessage: Encodable, Equatable {
         time = record.timestamp
         key = record.key.map { ShownBytes($0, limit: 512) }
         value = record.value.map { ShownBytes($0, limit: 2_048) }
-        headers = record.headers.prefix(20).map { header in
+        headers = record.packedHeaders.prefix(20).map { header in
             Header(
                 name: String(decoding: header.key.prefix(128), as: UTF8.self),
                 value: header.value.map { ShownBytes($0, limit: 256) }
             )
         }
-        headerCount = record.headers.count
+        headerCount = record.packedHeaders.count
         isTransactional = batch.header.attributes.contains(.transactional)
         transaction = batch.transaction
     }
@@ -94,6 +94,6 @@ struct TextSearch {
 
     func isIn(_ record: FetchedRecord) -> Bool {
         isIn(record.key) || isIn(record.value)
-            || record.headers.contains { isIn($0.key) || isIn($0.value) }
+            || record.packedHeaders.contains { isIn($0.key) || isIn($0.value) }
     }
 }

@@ -95,13 +95,14 @@ struct AcquiredRecords {
             }
             var record = Record(key: nil, value: nil)
             (record.offsetDelta, record.timestampDelta) = (step.offsetDelta, step.timestampDelta)
+            var headers = PackedHeaders()
             let excess = limits.excess(of: step, in: bytes)
             if excess == nil {
                 var one = RecordIterator([UInt8](bytes[place]), count: 1)
-                guard let whole = one.next() else { throw RecordFlaw.badLength }
-                record = whole
+                guard let whole = one.nextPacked() else { throw RecordFlaw.badLength }
+                (record, headers) = whole
             }
-            picked.append((batch.fetched(record), range.deliveryCount, excess))
+            picked.append((batch.fetched(record, headers), range.deliveryCount, excess))
         }
     }
 
