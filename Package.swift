@@ -411,8 +411,8 @@ let slowTests: [Target] = [
     suite(
         "Cluster",
         [
-            "Backup", "Certificates", "ClusterHarness", "ConsumeVerb", "Disk", "GroupVerb",
-            "KafkaClient", "MirrorVerb", "Model", "RecordBatch", "ToolSupport",
+            "Backup", "Certificates", "ClusterHarness", "ConsumeVerb", "DeadLettersVerb", "Disk",
+            "GroupVerb", "KafkaClient", "MirrorVerb", "Model", "RecordBatch", "ToolSupport",
         ],
         exclude: ["README.md", "scripts"] + (isPlainCheck ? ["Daemons", "Verbs"] : [])
     ),

@@ -43,6 +43,8 @@ struct List: ToolCommand {
 
     /// A longer list is printed as several tables.
     private static let rowsMax = 10_000
+    /// So is one with more bytes: whoever writes a letter chooses how long its reason is.
+    private static let bytesMax = 8 << 20
 
     func perform() async throws {
         try await cluster.withClient("martlet-dead-letters") { client in
@@ -58,7 +60,8 @@ struct List: ToolCommand {
                         return
                     }
                     rows += part.map(Self.row)
-                    if rows.count >= Self.rowsMax { Self.put(&rows) }
+                    let bytes = rows.joined().reduce(0) { $0 + $1.utf8.count }
+                    if rows.count >= Self.rowsMax || bytes >= Self.bytesMax { Self.put(&rows) }
                 }
             }
             Self.put(&rows)

@@ -171,7 +171,7 @@ struct LetterTopic {
 /// Gathers letters, until they are enough for one part.
 ///
 /// - Thread: `add` on the client's event loop.
-private final class LetterPart: Sendable {
+final class LetterPart: Sendable {
     /// Ends the reading.
     struct Full: Error {
         /// Where the next part begins.
@@ -190,8 +190,9 @@ private final class LetterPart: Sendable {
         let records = try batch.records()
         let isFull = state.withLock { state in
             for record in records where offsets.contains(record.offset) {
-                state.bytes += 256 + (record.value?.count ?? 0)
-                guard let history = DeadLetter(record.headers) else { continue }
+                state.bytes += 256 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
+                state.bytes += record.packedHeaders.size
+                guard let history = DeadLetter(packed: record.packedHeaders) else { continue }
                 let place = LetterPlace(partition: batch.partition.partition, offset: record.offset)
                 state.letters.append(Letter(place: place, record: record, history: history))
             }
