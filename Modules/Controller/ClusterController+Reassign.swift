@@ -153,12 +153,62 @@ extension ClusterController {
     func replace(_ lost: [ReplicaReference]) {
         // Thousands may be lost at once. The next plan contains the rest.
         let some = Array(lost.prefix(Self.replacementsMax))
-        guard let epoch = leaderState?.epoch, !some.isEmpty else { return }
+        guard let state = leaderState else { return }
         for replica in some { leaderState?.orders.begin(replica) }
-        startTask { controller in
-            let isDone = await controller.commit(.replaceReplicas(some)) != nil
-            await controller.finish(isDone ? some : [], failed: isDone ? [] : some, epoch)
+        let byLeader = Dictionary(grouping: some) { leaderToAsk(about: $0)?.node.broker }
+        for (broker, replicas) in byLeader {
+            startTask { await $0.replace(replicas, asking: broker, state) }
         }
+    }
+
+    private func replace(
+        _ replicas: [ReplicaReference],
+        asking broker: BrokerID?,
+        _ state: LeaderState
+    ) async {
+        var done = replicas
+        if let broker { done = await stillLed(replicas, by: broker, state) }
+        if !done.isEmpty, await commit(.replaceReplicas(done)) == nil { done = [] }
+        finish(done, failed: Set(replicas).subtracting(done).sorted(), state.epoch)
+    }
+
+    /// The reported leader, if the partition moves and the replica's directory may come back.
+    ///
+    /// The report may be old: the missing replica may have become the only voter since.
+    private func leaderToAsk(about reference: ReplicaReference) -> LeaderReport? {
+        let metadata = store.metadata
+        guard let info = metadata.partition(reference.group)?.info, info.reassignment != nil,
+            let replica = info.replica(reference.node),
+            metadata.broker(replica.broker)?.misses(replica.directoryID) == true
+        else { return nil }
+        return leaderState?.leaders.leader(of: reference.group)
+    }
+
+    /// The replicas whose groups a broker still leads in the term that it has reported.
+    private func stillLed(
+        _ replicas: [ReplicaReference],
+        by id: BrokerID,
+        _ state: LeaderState
+    ) async -> [ReplicaReference] {
+        guard let broker = store.metadata.broker(id), let caller = state.callers[id] else {
+            return []
+        }
+        let target = InterBrokerTarget(id: id.rawValue, address: broker.peerAddress)
+        let reports = replicas.compactMap { state.leaders.leader(of: $0.group) }
+        var led: Set<RaftGroupID> = []
+        for first in stride(from: 0, to: reports.count, by: configuration.ordersPerCallMax) {
+            let some = reports[first...].prefix(configuration.ordersPerCallMax)
+            let answers = await communicator(state, to: caller, limit: Self.surveyMax).send(
+                batch: some.map { RecoverReplicaRequest(group: $0.group, node: $0.node) },
+                to: target
+            )
+            for case (let report, .success(let answer)) in zip(some, answers)
+            where answer.hasLeader && answer.term == report.term {
+                led.insert(report.group)
+            }
+        }
+        // A directory may have come back in the meantime.
+        return replicas.filter { led.contains($0.group) && leaderToAsk(about: $0) != nil }
     }
 
     /// How many replicas one command replaces at most; 1,000.

@@ -6,7 +6,7 @@ import Model
 // Commands for an operator who knows that machines are lost for ever.
 extension ClusterController {
     /// How long a broker may take to say what its copy holds; 3 s.
-    private static let surveyMax = Duration.seconds(3)
+    static let surveyMax = Duration.seconds(3)
 
     /// How long another daemon may take the number of a released broker; 10 min.
     private static let releaseTime = Duration.seconds(600)

@@ -104,6 +104,25 @@ import Testing
         try await waitInVain(world)
         #expect(replaced(world).isEmpty, "it may be the only voter by now")
         try await report(leader: 1, term: 8)
+        func answer(hasLeader: Bool, term: Term) {
+            world.brokers.change(1) { broker in
+                broker.held[1002] = RecoverReplicaResponse(
+                    term: term,
+                    lastTerm: term,
+                    lastIndex: 5,
+                    endOffset: 1,
+                    highWatermark: 1,
+                    hasLeader: hasLeader
+                )
+            }
+        }
+        for (hasLeader, term) in [(false, 8), (true, 9)] as [(Bool, Term)] {
+            answer(hasLeader: hasLeader, term: term)
+            try await waitInVain(world)
+            #expect(replaced(world).isEmpty, "the report is old")
+        }
+        answer(hasLeader: true, term: 8)
+        try await waitInVain(world)
         try await world.settle { !replaced(world).isEmpty }
         #expect(world.log.store.leaders.leader(of: 1002)?.term == 8)
     }
