@@ -8,6 +8,9 @@ extension ClusterController {
     /// How long a broker may take to say what its copy holds; 3 s.
     static let surveyMax = Duration.seconds(3)
 
+    /// How long a recovery waits until the best copy is verified; 10 s, less than a call's 30 s.
+    private static let verificationMax = Duration.seconds(10)
+
     /// How long another daemon may take the number of a released broker; 10 min.
     private static let releaseTime = Duration.seconds(600)
 
@@ -35,7 +38,7 @@ extension ClusterController {
             if let offset = request.emptyAt {
                 try await empty(info, in: asked, answers, at: offset, leaderState)
             } else if request.recovers {
-                try await recover(info, copies, leaderState)
+                try await recover(info, copies, verifies: request.verifies == true, leaderState)
             }
             return RecoverPartitionResponse(copies: copies)
         } catch {
@@ -165,6 +168,7 @@ extension ClusterController {
     private func recover(
         _ info: PartitionInfo,
         _ copies: [PartitionCopy],
+        verifies: Bool,
         _ leaderState: LeaderState
     ) async throws(RequestFailure) {
         let best = try PartitionRecovery.best(of: copies)
@@ -174,6 +178,21 @@ extension ClusterController {
         guard let broker = store.metadata.broker(best.node.broker),
             let caller = leaderState.callers[broker.id]
         else { throw RequestFailure(.requestTimedOut, "the best copy's broker is away again") }
+        let target = InterBrokerTarget(id: broker.id.rawValue, address: broker.peerAddress)
+        let communicator = communicator(leaderState, to: caller, limit: Self.surveyMax)
+        if verifies, copies.count(where: { ($0.state?.endOffset ?? 0) > 0 }) > 1 {
+            try await verify(best.node, of: info.group, at: target, communicator)
+            // That has taken time, in which lost copies may have come back.
+            let state = self.leaderState ?? leaderState
+            let answers = await survey(info, state)
+            let present = Self.copies(among: answers, info)
+            guard try PartitionRecovery.best(of: present).node == best.node,
+                store.metadata.partition(info.group)?.info == info,
+                self.leaderState?.epoch == leaderState.epoch
+            else { throw RequestFailure(.requestTimedOut, "the copies have changed: ask again") }
+            try Self.requireNoneStopped(answers)
+            return try await recover(info, present, verifies: false, state)
+        }
         // The lost replicas are replaced first. If they come back, they must not form a second
         // group with the same group id.
         let lost = info.desired.filter { $0.node != best.node }
@@ -187,15 +206,39 @@ extension ClusterController {
             node: best.node,
             continueAfter: LostPartition.term(after: max(known, newest), at: clock.unixMilliseconds)
         )
-        let target = InterBrokerTarget(id: broker.id.rawValue, address: broker.peerAddress)
         do throws(InterBrokerError) {
-            _ = try await communicator(leaderState, to: caller, limit: Self.surveyMax)
-                .send(order, to: target)
+            _ = try await communicator.send(order, to: target)
         } catch {
             throw RequestFailure(.requestTimedOut, "broker \(broker.id) did not go on: \(error)")
         }
         guard let partition = store.metadata.partition(info.group) else { return }
         LogLines.partitionRecovered(best, of: partition, logger)
+    }
+
+    /// Has a copy read, and repaired by the others; throws if that is not done in time.
+    ///
+    /// Its broker remembers how far it has come, so the next request does not begin anew.
+    private func verify(
+        _ node: NodeID,
+        of group: RaftGroupID,
+        at target: InterBrokerTarget,
+        _ communicator: any InterBrokerCommunicator
+    ) async throws(RequestFailure) {
+        let question = RecoverReplicaRequest(group: group, node: node, verifies: true)
+        let deadline = clock.now + Self.verificationMax
+        while clock.now < deadline, !Task.isCancelled {
+            guard let state = try? await communicator.send(question, to: target) else { break }
+            // A broker of an older release does not verify.
+            if state.isVerified != false { return }
+            try? await clock.sleep(for: .milliseconds(100))
+        }
+        throw RequestFailure(
+            .requestTimedOut,
+            """
+            the best copy, on broker \(node.broker), is still being verified or is damaged: ask \
+            again, or use martlet topic recover
+            """
+        )
     }
 
     /// Lets a partition begin again without records, unless a copy of it may still be used.

@@ -69,11 +69,14 @@ extension ClusterClient {
     }
 
     /// Starts partitions again from the best copy left; gives the error of each that failed.
+    ///
+    /// The cluster verifies nothing for this: the caller should have the copies scrubbed before.
     public func recover(
         _ partitions: [PartitionName]
     ) async throws(KafkaClientError) -> [(partition: PartitionName, error: KafkaClientError)] {
         var request = ElectLeadersRequest()
         request.electionType = 1
+        request.skipsVerification = true
         var topics: [ElectLeadersRequest.TopicPartitions] = []
         for partition in partitions {
             if topics.last?.topic != partition.topic {

@@ -167,8 +167,8 @@ package enum Samples {
         DescribeControllersRequest(),
         ControlledShutdownRequest(isHindered: true),
         ControllerUpdateFeaturesRequest(level: 2, validateOnly: true),
-        RecoverReplicaRequest(group: 1001, node: node, continueAfter: 7),
-        RecoverPartitionRequest(topicName: "t", partitionID: 0, recovers: true),
+        RecoverReplicaRequest(group: 1001, node: node, continueAfter: 7, verifies: true),
+        RecoverPartitionRequest(topicName: "t", partitionID: 0, recovers: true, verifies: true),
         ReleaseBrokerRequest(brokerID: 2),
         ControllerAlterClientQuotasRequest(quotas: [
             QuotaAlteration(

@@ -171,6 +171,26 @@ import Testing
         }
     }
 
+    @Test func `no copy is given up before the best one is verified`() async throws {
+        let world = await World()
+        for id: Int32 in 1...4 {
+            world.brokers.change(id) { $0.held[1001] = state(index: id == 1 ? 90 : 80) }
+            try await world.register(id)
+        }
+        _ = try await world.createTopic("orders", partitions: 1, replicas: 4)
+        try await world.settle { try world.partition("orders").replicas.allSatisfy(\.isStarted) }
+        for id: Int32 in [3, 4] { try await world.lose(id) }
+        var request = RecoverPartitionRequest(topicName: "orders", partitionID: 0, recovers: true)
+        request.verifies = true
+        world.brokers.change(1) { $0.held[1001]?.isVerified = false }
+        let early = try await world.controller.recoverPartition(request)
+        #expect(early.errorCode == KafkaError.requestTimedOut.rawValue)
+        #expect(world.metadata.reassignmentCount == 0 && world.brokers[1].alone.isEmpty)
+        world.brokers.change(1) { $0.held[1001]?.isVerified = true }
+        #expect(try await world.controller.recoverPartition(request).errorCode == 0)
+        #expect(world.brokers[1].alone[1001] != nil)
+    }
+
     @Test func `a topic can grow after its only copy was found damaged`() async throws {
         let world = await World()
         try await world.register(1)

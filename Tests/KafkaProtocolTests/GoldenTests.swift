@@ -200,6 +200,7 @@ private struct GoldenCheck {
         "DescribeClusterResponse.isPartial", "DescribeClusterRequest.includeCertificates",
         "DescribeClusterResponse.brokersWithoutListener", "DescribeClusterResponse.daemons",
         "DescribeChangesResponse.dropped", "ElectLeadersRequest.firstOffset",
+        "ElectLeadersRequest.skipsVerification",
         "DescribeClusterResponse.troubles", "DescribeClusterResponse.lacksControllers",
         "DescribeClusterResponse.hasHangingWrites", "DescribeQuorumResponse.troubles",
         "DescribeClusterResponse.release", "DescribeQuorumResponse.nodes.release",

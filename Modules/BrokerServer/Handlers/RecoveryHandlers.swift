@@ -55,13 +55,17 @@ enum RecoveryHandlers {
             let text = "this needs feature level \(level): \(FeatureLevel.requirement(of: level))"
             return answer(request, places.map { ($0, .invalidRequest, text) })
         }
-        recover(places[...], emptyAt, controllers, request.requester, []) { answer(request, $0) }
+        let verifies = !body.skipsVerification
+        recover(places[...], emptyAt, verifies: verifies, controllers, request.requester, []) {
+            answer(request, $0)
+        }
     }
 
     /// Recovers one partition after the other.
     private static func recover(
         _ places: ArraySlice<Place>,
         _ emptyAt: Offset?,
+        verifies: Bool,
         _ controllers: any ControllerAccess,
         _ requester: Requester,
         _ outcomes: [Outcome],
@@ -72,7 +76,8 @@ enum RecoveryHandlers {
             topicName: place.topic,
             partitionID: PartitionID(place.partition),
             recovers: emptyAt == nil,
-            emptyAt: emptyAt
+            emptyAt: emptyAt,
+            verifies: verifies
         )
         controllers.ask(recovery, for: requester) { result in
             var (error, message) = (KafkaError.requestTimedOut, "")
@@ -85,6 +90,7 @@ enum RecoveryHandlers {
             recover(
                 places.dropFirst(),
                 emptyAt,
+                verifies: verifies,
                 controllers,
                 requester,
                 outcomes + [(place, error, message)],

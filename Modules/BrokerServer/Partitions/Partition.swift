@@ -38,6 +38,8 @@ public final class Partition {
     public private(set) var highWatermark: Offset = 0
     /// The newest target of a reassignment that the group has accepted, by its version.
     private(set) var acceptedTarget: MetadataVersion = 0
+    /// How far this copy is verified for a recovery, and in which term that began.
+    var recoveryCheck: (term: Term, verification: CopyVerification)?
     /// Bytes of batches applied since the process started; only differences mean something.
     private(set) var appliedBytes: UInt64 = 0
     /// The part of `appliedBytes` that lies before the last stable offset.

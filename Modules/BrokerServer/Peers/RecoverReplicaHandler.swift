@@ -37,7 +37,7 @@ extension Shard {
         guard !replica.isSuspect else { return .failure(.replicaDamaged) }
         let last = replica.log.lastIndex
         let members = replica.configuration
-        let state = RecoverReplicaResponse(
+        var state = RecoverReplicaResponse(
             term: replica.term,
             lastTerm: (try? replica.log.term(at: last)) ?? 0,
             lastIndex: last,
@@ -49,6 +49,7 @@ extension Shard {
             isVoter: (members.voters + members.votersOutgoing).contains(replica.nodeID),
             voterLists: [members.voters, members.votersOutgoing].filter { !$0.isEmpty }
         )
+        if request.verifies == true { state.isVerified = verify(replica) }
         guard let term = request.continueAfter else { return .success(state) }
         guard !state.hasLeader else { return .failure(Refusal("the group has a leader")) }
         do {
@@ -57,5 +58,22 @@ extension Shard {
             return .failure(Refusal("\(error)"))
         }
         return .success(state)
+    }
+
+    /// Takes the next step to verify a replica; true when it was read and is whole.
+    private func verify(_ replica: Replica) -> Bool {
+        // Repairs come first: until then, another scrub would find the same.
+        guard let partition = table.partition(of: replica.id), !replica.lacksEntries,
+            !replica.isFirstStateDamaged
+        else { return false }
+        var verification = CopyVerification()
+        if let check = partition.recoveryCheck, check.term == replica.term {
+            verification = check.verification
+        }
+        if !verification.isFinished, verification.look(at: manager.scrubProgress(of: replica.id)) {
+            manager.scrub(replica.id)
+        }
+        partition.recoveryCheck = (replica.term, verification)
+        return verification.isFinished
     }
 }

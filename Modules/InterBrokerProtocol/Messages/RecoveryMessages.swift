@@ -15,18 +15,23 @@ public struct RecoverReplicaRequest: InterBrokerRequest {
     /// The newest known term of the group, if the replica is to continue without the other members;
     /// nil only asks what it holds.
     public var continueAfter: Term?
+    /// Whether the replica is to verify its records; the request is repeated until that is done.
+    public var verifies: Bool?
 
     /// Makes a value from its fields.
-    public init(group: RaftGroupID, node: NodeID, continueAfter: Term? = nil) {
+    public init(group: RaftGroupID, node: NodeID, continueAfter: Term? = nil, verifies: Bool? = nil)
+    {
         self.group = group
         self.node = node
         self.continueAfter = continueAfter
+        self.verifies = verifies
     }
 
     private enum CodingKeys: String, CodingKey {
         case group
         case node
         case continueAfter = "continue_after"
+        case verifies
     }
 }
 
@@ -61,6 +66,9 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
     ///
     /// While members change jointly there are two lists, and a leader needs a majority of each.
     public var voterLists: [[NodeID]]?
+    /// Whether its committed records were read, and are whole; nil unless that was asked for, and
+    /// from older releases.
+    public var isVerified: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -92,6 +100,7 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
         case hasLeader = "has_leader"
         case isVoter = "is_voter"
         case voterLists = "voter_lists"
+        case isVerified = "is_verified"
     }
 }
 
@@ -114,18 +123,22 @@ public struct RecoverPartitionRequest: InterBrokerRequest {
     ///
     /// `recovers` is false then, so that a controller of an older release changes nothing.
     public var emptyAt: Offset?
+    /// Whether the best copy has to be verified first, if others are left that could repair it.
+    public var verifies: Bool?
 
     /// Makes a value from its fields.
     public init(
         topicName: String,
         partitionID: PartitionID,
         recovers: Bool,
-        emptyAt: Offset? = nil
+        emptyAt: Offset? = nil,
+        verifies: Bool? = nil
     ) {
         self.topicName = topicName
         self.partitionID = partitionID
         self.recovers = recovers
         self.emptyAt = emptyAt
+        self.verifies = verifies
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -133,6 +146,7 @@ public struct RecoverPartitionRequest: InterBrokerRequest {
         case partitionID = "partition_id"
         case recovers
         case emptyAt = "empty_at"
+        case verifies
     }
 }
 

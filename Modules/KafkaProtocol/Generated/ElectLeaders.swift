@@ -14,6 +14,8 @@ public struct ElectLeadersRequest: KafkaMessage {
     public var timeoutMs: Int32 = 60000
     /// `firstOffset`, in versions 2 to 2.
     public var firstOffset: Int64 = 0
+    /// `skipsVerification`, in versions 2 to 2.
+    public var skipsVerification: Bool = false
 
     /// All fields at their defaults.
     public init() {}
@@ -34,6 +36,9 @@ public struct ElectLeadersRequest: KafkaMessage {
                 case 10000:
                     firstOffset = try field.reader.readInteger(as: Int64.self)
                     try field.reader.expectEnd()
+                case 10001:
+                    skipsVerification = try field.reader.readBool()
+                    try field.reader.expectEnd()
                 default: break
                 }
             }
@@ -50,12 +55,18 @@ public struct ElectLeadersRequest: KafkaMessage {
         writer.writeInteger(timeoutMs)
         if flexible {
             // A tag whose value is the default is not written: old clients mis-skip tags.
-            let count: UInt32 = (firstOffset == 0 ? 0 : 1)
+            let count: UInt32 = (firstOffset == 0 ? 0 : 1) + (skipsVerification == false ? 0 : 1)
             writer.writeUnsignedVarint(count)
             if firstOffset != 0 {
                 writer.writeTaggedField(10000) {
                     (body: inout KafkaWriter) in
                     body.writeInteger(firstOffset)
+                }
+            }
+            if skipsVerification != false {
+                writer.writeTaggedField(10001) {
+                    (body: inout KafkaWriter) in
+                    body.writeBool(skipsVerification)
                 }
             }
         }

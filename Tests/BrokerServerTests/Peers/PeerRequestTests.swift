@@ -191,6 +191,19 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a replica is scrubbed before it calls itself verified`() async throws {
+        let broker = try await TestBroker.start()
+        _ = await start(broker, try await order(broker))
+        let node = NodeID(owner: 1, incarnation: 1)
+        let question = RecoverReplicaRequest(group: 1001, node: node, verifies: true)
+        let first = try await broker.reference.run { $0.shard.recover(question) }
+        #expect(try first.get().isVerified == false)
+        try await eventually("it is verified") {
+            try await broker.reference.run { $0.shard.recover(question) }.get().isVerified == true
+        }
+        try await broker.stop()
+    }
+
     @Test func `a replica without a vote does not count a leader that is gone`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }
