@@ -234,11 +234,14 @@ extension ClusterController {
                 )
             }
             guard force || !topic.name.isInternal else {
+                let content =
+                    topic.name == .consumerOffsets
+                    ? "what all groups have committed" : "the state of all transactions"
                 throw RequestFailure(
                     .invalidTopicException,
                     """
-                    \(topic.name) belongs to the cluster itself: with it goes what all groups have \
-                    committed. martlet topic delete --force deletes it nevertheless.
+                    \(topic.name) belongs to the cluster itself: with it goes \(content). \
+                    martlet topic delete --force deletes it nevertheless.
                     """
                 )
             }
