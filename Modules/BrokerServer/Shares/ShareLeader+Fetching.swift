@@ -69,15 +69,10 @@ extension ShareLeader {
             case .success(let bytes) where bytes.readableBytes > wish.bytesMax && !isFirst:
                 end(ShareFind())
             case .success(let bytes) where bytes.readableBytes > 0:
-                lock(
-                    bytes,
-                    from: next.offset,
-                    for: wish,
-                    isFirst: isFirst,
-                    rules,
-                    decided,
-                    completion
-                )
+                let batches = bytes.recordBatches
+                choose(in: batches, from: next.offset, for: wish, rules) { [self] step in
+                    lock(step, in: batches, for: wish, isFirst: isFirst, rules, decided, completion)
+                }
             case .success: end(ShareFind(error: .kafkaStorageError))
             // Retention was faster, and has moved the group on.
             case .failure(.offsetOutOfRange) where table.groups[group]?.start != deliveries.start:
@@ -89,31 +84,50 @@ extension ShareLeader {
         }
     }
 
-    private func lock(
-        _ bytes: ByteBuffer,
+    /// Decides what a member gets of some batches; the completion has to take the step at once.
+    private func choose(
+        in batches: [(header: RecordBatchHeader, bytes: ByteBuffer)],
         from offset: Int64,
+        for wish: ShareWish,
+        _ rules: ShareRules,
+        completion: @escaping (ShareStep?) -> Void
+    ) {
+        let headers = batches.map(\.header)
+        let offsets = describe(headers, rules)
+        let lockEnd = service.makeUnheardEnd()
+        func decide(_ parts: [ShareBatch]) -> ShareStep? {
+            let (deliveries, now) = (table.groups[wish.group], service.now)
+            return deliveries?.acquire(parts, from: offset, for: wish, until: lockEnd, rules, now)
+        }
+        if !wish.isExact, let step = decide(offsets), !step.mayLockOnlyGaps(in: headers) {
+            return completion(step)
+        }
+        var room = ShareBatch.openedBytesMax
+        let parts = zip(offsets, batches).map { $0.withoutGaps($1.header, $1.bytes, room: &room) }
+        let step = decide(Array(parts.joined()))
+        // An exact limit can be so small that a large batch would be opened for each record.
+        guard !wish.isExact, step?.mayLockOnlyGaps(in: headers) == true,
+            let run = step?.changes.first(where: { $0.lock != nil }),
+            let index = offsets.firstIndex(where: { $0.last >= run.first }),
+            parts[index] == [offsets[index]]
+        else { return completion(step) }
+        reading.insert(wish.group)
+        openElsewhere(offsets[index], batches[index], from: offset) { [self] opened in
+            reading.remove(wish.group)
+            completion(decide(Array(parts[..<index].joined()) + opened))
+            offer(to: wish.group)
+        }
+    }
+
+    private func lock(
+        _ step: ShareStep?,
+        in batches: [(header: RecordBatchHeader, bytes: ByteBuffer)],
         for wish: ShareWish,
         isFirst: Bool,
         _ rules: ShareRules,
         _ decided: (ShareFind) -> Void,
         _ completion: @escaping (ShareFind) -> Void
     ) {
-        let batches = bytes.recordBatches
-        let headers = batches.map(\.header)
-        let offsets = describe(headers, rules)
-        let (lockEnd, now) = (service.makeUnheardEnd(), service.now)
-        func decide(_ parts: [ShareBatch]) -> ShareStep? {
-            let deliveries = table.groups[wish.group]
-            return deliveries?.acquire(parts, from: offset, for: wish, until: lockEnd, rules, now)
-        }
-        var step = wish.isExact ? nil : decide(offsets)
-        if step?.mayLockOnlyGaps(in: headers) ?? true {
-            var room = ShareBatch.openedBytesMax
-            let parts = zip(offsets, batches).flatMap {
-                $0.withoutGaps($1.header, $1.bytes, room: &room)
-            }
-            step = decide(parts)
-        }
         guard let step, !step.changes.isEmpty, isFirst || !step.isAlone else {
             decided(ShareFind())
             return completion(ShareFind())
@@ -123,9 +137,11 @@ extension ShareLeader {
         if step.isAlone, rules.deliveriesMax > 3 { preferringNew.insert(wish.group) }
         var find = ShareFind(locked: step.changes.filter { $0.lock != nil }, isAlone: step.isAlone)
         var rest = find.locked[...]
-        for (batch, place) in zip(batches, offsets) {
-            rest = rest.drop { $0.last < place.first }
-            guard let run = rest.first, run.first <= place.last else { continue }
+        for batch in batches {
+            rest = rest.drop { $0.last < batch.header.baseOffset.rawValue }
+            guard let run = rest.first, run.first <= batch.header.lastOffset.rawValue else {
+                continue
+            }
             find.records.writeImmutableBuffer(batch.bytes)
         }
         // The answer of a step that fails at once has to come after the decision.

@@ -56,9 +56,39 @@ extension ShareServingTests {
         try await eventually { try await lag(broker) == 1 }
         try await broker.stop()
     }
+
+    @Test func `the empty offsets of a large batch are passed, too`() async throws {
+        let (broker, client) = try await start(
+            group: ["share.partition.max.record.locks": "2"],
+            topic: ["martlet.delay.enable": "true"]
+        )
+        let large = String(repeating: "a", count: ShareBatch.openedBytesMax)
+        try await produce(client, batch(["", "", large, ""], .zstd))
+        let member = try await ShareMember("1", broker)
+        let response = try await member.call(member.requests.fetch(isExact: false))
+        let ranges = response.responses.flatMap(\.partitions).flatMap(\.acquiredRecords)
+        #expect(ranges.flatMap { $0.firstOffset...$0.lastOffset } == [2])
+        try await eventually { try await lag(broker) == 1 }
+        try await broker.stop()
+    }
 }
 
 extension ShareRulesTests {
+    @Test func `only the wanted parts of a batch are listed`() throws {
+        let bytes = testBatch(["a", "b"])
+        var header = try #require(bytes.recordBatches.first).header
+        header.lastOffsetDelta = 4
+        let whole = ShareBatch(first: 0, last: 4)
+        var room = ShareBatch.openedBytesMax
+        let later = whole.withoutGaps(header, bytes, from: 1, partsMax: 1, room: &room)
+        #expect(later.first == ShareBatch(first: 1, last: 1) && later.count == 2)
+        let end = whole.withoutGaps(header, bytes, from: 2, room: &room)
+        #expect(end == [ShareBatch(first: 0, last: 4, isSkipped: true)])
+        // What was left out must not pass for an empty end.
+        let cut = whole.withoutGaps(header, bytes, partsMax: 0, room: &room)
+        #expect(cut.isEmpty)
+    }
+
     @Test func `a batch with gaps stays whole if it is too large or cannot be read`() throws {
         let bytes = testBatch(["a", "b"])
         var header = try #require(bytes.recordBatches.first).header
