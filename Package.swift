@@ -306,7 +306,7 @@ let verbs: [Target] = [
     verb("produce", ["KafkaClient", "Compression", "RecordBatch", "Model", nioCore]),
     verb("metrics", ["Telemetry"]),
     verb("mirror", ["KafkaClient", "Model", nioCore]),
-    verb("backup", ["Backup", "KafkaClient", "Disk", "Model", nioCore]),
+    verb("backup", ["Backup", "KafkaClient", "Disk", "Model", "RecordBatch", nioCore]),
     verb("restore", ["Backup", "KafkaClient", "Model", "RecordBatch", nioCore]),
     verb("consume", ["KafkaClient", "RecordBatch", "Model", nioCore]),
     verb("bench", ["KafkaClient", "KafkaProtocol", "RecordBatch", "Model", nioCore]),
@@ -411,8 +411,9 @@ let slowTests: [Target] = [
     suite(
         "Cluster",
         [
-            "Backup", "Certificates", "ClusterHarness", "ConsumeVerb", "DeadLettersVerb", "Disk",
-            "GroupVerb", "KafkaClient", "MirrorVerb", "Model", "RecordBatch", "ToolSupport",
+            "Backup", "BackupVerb", "Certificates", "ClusterHarness", "ConsumeVerb",
+            "DeadLettersVerb", "Disk", "GroupVerb", "KafkaClient", "MirrorVerb", "Model",
+            "RecordBatch", "ToolSupport",
         ],
         exclude: ["README.md", "scripts"] + (isPlainCheck ? ["Daemons", "Verbs"] : [])
     ),

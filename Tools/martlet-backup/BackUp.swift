@@ -61,6 +61,7 @@ struct BackUp: ToolCommand {
                 await run.tellOfMissedTombstones()
                 try await run.copyRecords()
                 try run.requireAllPartitions()
+                try await run.followCompaction()
                 try run.copyCommits()
                 run.showResult()
             }

@@ -4,12 +4,13 @@ import Glibc
 import KafkaClient
 import Model
 import NIOCore
+import RecordBatch
 import Synchronization
 import ToolSupport
 
 /// One run of a backup, which goes on where the last one has ended.
 final class BackupRun: Sendable {
-    private struct State {
+    struct State {
         var manifest: BackupManifest
         var writers: [PartitionName: BackupWriter] = [:]
         /// The topics that this run copies.
@@ -21,6 +22,8 @@ final class BackupRun: Sendable {
         /// How many partitions this run leaves out, as a whole or from damaged records on.
         var missedCount = 0
         var bytes = 0
+        /// Up to where the last pass has found a record at each offset.
+        var gaplessEnds: [PartitionName: Int64] = [:]
     }
 
     /// How many partitions are read at once; each has a file open.
@@ -29,9 +32,9 @@ final class BackupRun: Sendable {
     /// How long transactions have to end that are open when the backup begins.
     private static let transactionPatience = Duration.seconds(5)
 
-    private let client: ClusterClient
+    let client: ClusterClient
     private let folder: BackupFolder
-    private let state: Mutex<State>
+    let state: Mutex<State>
     /// What the run before this one has left.
     private let before: BackupManifest
 
@@ -191,7 +194,7 @@ final class BackupRun: Sendable {
     /// Throws if partitions have lost records that the backup has.
     ///
     /// Their new records get offsets that are taken in the files.
-    private func refuseLosses(
+    func refuseLosses(
         since topics: [BackupManifest.Topic],
         ends: [PartitionName: LogMark]
     ) async throws {
@@ -257,6 +260,7 @@ final class BackupRun: Sendable {
             topic.partitions.filter { !$0.isComplete && $0.missedSince == nil }
                 .map { (topic.name, $0) }
         }
+        state.withLock { $0.gaplessEnds = [:] }
         for start in stride(from: 0, to: open.count, by: Self.partitionsAtOnce) {
             let part = open[start..<min(open.count, start + Self.partitionsAtOnce)]
             var ranges: [PartitionName: Range<Int64>] = [:]
@@ -264,7 +268,10 @@ final class BackupRun: Sendable {
                 let name = PartitionName(topic, partition.id)
                 ranges[name] = partition.next..<partition.end
                 let writer = BackupWriter(folder, topic: topic, partition)
-                state.withLock { $0.writers[name] = writer }
+                state.withLock {
+                    $0.writers[name] = writer
+                    $0.gaplessEnds[name] = partition.next
+                }
             }
             let wanted = try await remaining(of: ranges)
             do {
@@ -314,6 +321,12 @@ final class BackupRun: Sendable {
         try state.withLock { state in
             guard var writer = state.writers.removeValue(forKey: batch.partition) else { return }
             defer { state.writers[batch.partition] = writer }
+            if let end = state.gaplessEnds[batch.partition],
+                batch.header.baseOffset.rawValue <= end,
+                batch.header.recordCount == batch.header.offsetCount
+            {
+                state.gaplessEnds[batch.partition] = batch.next
+            }
             guard batch.hasRecords else {
                 return writer.skip(to: batch.next)
             }
