@@ -49,6 +49,7 @@ def browser(binaries, home, promise, partitions):
         hostile(cluster, chromium, promise)
         login(cluster, chromium, promise)
         kills(cluster, chromium, promise)
+        leaderless(cluster, chromium, promise)
         many(cluster, chromium, promise, partitions)
         errors = chromium.errors()
         promise("no script fails, and the policy refuses nothing", errors or "none", not errors)
@@ -230,6 +231,17 @@ def kills(cluster, chromium, promise):
     seconds = until("it goes on", lambda: "does not answer." not in chromium.text(), pause=0.2)[1]
     chromium.shows("All is well")
     promise("the page outlives its own broker", f"back {seconds:.1f} s after that one", True)
+
+
+def leaderless(cluster, chromium, promise):
+    cluster.kill("broker2", "broker3")
+    until("nobody leads", lambda: not json.loads(
+        cluster.get("broker1", "/api/v1/messages?topic=orders", 30))["messages"], pause=1)
+    chromium.open(page("messages", topic="orders"), "No leader answers", "No messages")
+    is_honest = "No messages could be read" in chromium.text()
+    promise("a topic without leaders is not called empty", is_honest, is_honest)
+    cluster.start("broker2", "broker3")
+    chromium.open(page(), "All is well")
 
 
 def many(cluster, chromium, promise, partitions):

@@ -188,6 +188,7 @@ export class MessagesView extends View {
       partitions >= 100 && "in 100 partitions, the most at a time",
       skipped > 0 && `(${number(skipped)} came too fast to be searched)`,
     ].filter(Boolean).join(" ");
+    const nothing = gaps.length ? "No messages could be read" : "No messages here yet";
     // Who reads a message does not want it to move away.
     const onclick = ({ target }) => { if (target.closest("summary")) this.#follow(false); };
     return [
@@ -199,7 +200,7 @@ export class MessagesView extends View {
             "aria-pressed": String(this.#isLive), onclick: () => this.#follow(!this.#isLive),
           }, h("i.dot"), "Live"),
           messages.length > 0 && h("button", { onclick: download }, "Download the list"))),
-        messages.length === 0 ? empty(search ? "Nothing found so far" : "No messages here yet")
+        messages.length === 0 ? empty(search ? "Nothing found so far" : nothing)
           : h("div.columns", { "aria-hidden": "true" },
             ["Time", "Partition · offset", "Key", "Value"].map((name) => h("span", name))),
         h("div.messages", { key: "list", onclick }, messages.map((message) => h("message-row", {
