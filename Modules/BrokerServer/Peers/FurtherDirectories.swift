@@ -201,7 +201,9 @@ public struct FurtherDirectories: Equatable, Sendable {
                 """
         }
         do throws(DiskError) {
-            let others = try files.list(path).filter { $0 != newDiskName && $0 != "lost+found" }
+            // A broker that still runs when its folder is emptied makes its reserve there again.
+            let harmless = [newDiskName, "lost+found", DiskReserve.name]
+            let others = try files.list(path).filter { !harmless.contains($0) }
             guard others.isEmpty else {
                 return """
                     \(file) says that the disk is new, but the folder also holds \

@@ -266,7 +266,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                         what: "Broker \(broker.id) goes on without its data directory \(path).",
                         advice: "If its disk is not mounted, mount it. If a new disk is there: "
                             + "mkdir -p \(path) && touch \(path)/new-disk (as the user of "
-                            + "brokerd). Then restart the broker. If the directory stays away for "
+                            + "brokerd). Then restart the broker. If that does not help, its "
+                            + "journal names the cause. If the directory stays away for "
                             + "missing_directory_wait_ms (10 minutes by default), its copies are "
                             + "filled again on other disks."
                     )

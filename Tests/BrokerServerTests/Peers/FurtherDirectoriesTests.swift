@@ -129,6 +129,16 @@ import Testing
         try start()
     }
 
+    @Test func `a reserve that was left behind does not keep a disk from being new`() async throws {
+        let gone = KnownDirectory(path: "/a", id: DirectoryID(UniqueID(high: 2, low: 2)))
+        try files.makeDirectory("/a")
+        _ = try files.open("/a/reserve", .create)
+        #expect(try look(["/a"], known: [gone]).places.isEmpty)
+        _ = try files.open("/a/new-disk", .create)
+        #expect(try look(["/a"], known: [gone]).places == [.init(path: "/a", id: nil)])
+        _ = try await make("/a")
+    }
+
     @Test func `the file for a new disk does no harm in a new broker`() async throws {
         try files.makeDirectory("/x")
         _ = try files.open("/x/new-disk", .create)
