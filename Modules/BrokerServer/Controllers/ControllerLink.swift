@@ -286,6 +286,7 @@ public actor ControllerLink {
     private func adopt(_ id: ControllerID?, _ address: String?) {
         guard let id, let address, !address.isEmpty else { return }
         leader = InterBrokerTarget(id: id.rawValue, address: address)
+        leaderAddress = address
     }
 
     /// The known leader, or else the newest one that the controllers of this cluster name.
@@ -415,8 +416,10 @@ public actor ControllerLink {
         BrokerLogLines.controllersUnreachable(reason, logger)
     }
 
-    /// The address of the leader, for a line in the log.
-    var leaderAddress: String { leader?.address ?? "unknown" }
+    /// The address of the leader that was found last, for a line in the log.
+    ///
+    /// It is kept when the leader is forgotten: one call may fail while another gets its answer.
+    private(set) var leaderAddress = "unknown"
 
     /// Stores the cluster after the first registration; false if it is another one than ours.
     func belongs(to cluster: ClusterID) async -> Bool {

@@ -210,6 +210,20 @@ import Testing
         try await machine.stop()
     }
 
+    @Test func `the log can name the leader after another call to it has failed`() async throws {
+        let machine = try await Machine()
+        let seen = Controllers.Seen()
+        let link = machine.link(seen)
+        let registration = ControllerLink.Configuration.ofFirstBroker().registration
+        _ = try await link.ask(registration)
+        seen.silent.withLock { $0 = "c1:9190" }
+        await #expect(throws: InterBrokerError.deadlineExceeded(address: "c1:9190")) {
+            try await link.ask(registration, within: .milliseconds(1))
+        }
+        #expect(await link.leaderAddress == "c1:9190")
+        try await machine.stop()
+    }
+
     @Test func `where no controller leads, those with full disks are named`() async throws {
         let machine = try await Machine()
         let seen = Controllers.Seen()
