@@ -125,7 +125,7 @@ struct MoveCause {
         if let boot = reboot(from) { return boot }
         guard nodes.known.contains(from.node) else { return unread(from) }
         let after = nodes.next(of: from.node, after: to.entry.time)
-        let before = nodes.last(of: from.node, before: to.entry.time)
+        let before = lastEntry(ofProcessThatLed: from)
         if let after, let before, after.fields["_PID"] == before.fields["_PID"] {
             return Finding(
                 text: "the connections to \(name(from)) broke, though it went on: a network fault"
@@ -136,6 +136,20 @@ struct MoveCause {
             evidence: [before].compactMap(\.self),
             end: before.flatMap(endTime(after:))
         )
+    }
+
+    /// The last entry of the earlier leader before the change, but none from after a restart.
+    ///
+    /// It may be back before the election, above all if the others need its vote.
+    private func lastEntry(ofProcessThatLed from: LeaderHistory.Leader) -> JournalEntry? {
+        guard let last = nodes.last(of: from.node, before: to.entry.time) else { return nil }
+        let earlier = nodes.entries(of: from.node, Int64.min...last.time).last {
+            !$0.isOfManager && $0.fields["_PID"] != last.fields["_PID"]
+        }
+        guard let earlier, let start = nodes.next(of: from.node, after: earlier.time),
+            start.time > max(from.entry.time, to.entry.time - Self.electionTimeMax)
+        else { return last }
+        return earlier
     }
 
     /// The earlier leader was stopped properly, but nobody could take over in time.

@@ -248,6 +248,22 @@ private struct Journals {
         #expect(move.cause.contains("broke, though it went on"))
     }
 
+    @Test(arguments: [(99.0, "the process of broker 2 ended"), (50.0, "a network fault")])
+    func `a restart just before the election is no network fault`(start: Double, cause: String)
+        throws
+    {
+        var journals = Journals()
+        journals.broker(2, 10, "brokerd is ready", .daemonReady)
+        journals.process[2] = 200
+        journals.broker(2, start, "brokerd is ready", .daemonReady)
+        journals.broker(2, 101, "Raft stream to broker 3 is open")
+        let former = journals.entries
+        journals.leads(3, 100, term: 4, "leader-gone", after: 2)
+        let election = try #require(journals.entries.last)
+        let found: String? = LeaderHistory.cause(of: election, among: former)
+        #expect(found?.contains(cause) == true)
+    }
+
     @Test func `the journal of a replacement does not show that a leader stayed`() {
         var journals = Journals()
         journals.leads(3, 100, term: 4, "handover", after: 2)
