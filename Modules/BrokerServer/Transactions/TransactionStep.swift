@@ -251,6 +251,17 @@ enum TransactionRules {
         _ freshID: Int64?,
         _ now: Int64
     ) -> TransactionStep {
+        if !commits, current.state == .completeAbort, current.isFenced,
+            current.wasProducer(producer)
+        {
+            // A timeout has used up the last epoch, so the client goes on with another id.
+            guard let freshID else { return .needsProducerID }
+            var next = current
+            next.previousProducerID = current.producer.id
+            next.producer = ProducerIdentity(id: freshID, epoch: 0)
+            next.updated = now
+            return .write(next, TransactionAnswer(producer: next.producer))
+        }
         if !current.isHeld(by: producer) {
             guard current.wasProducer(producer), !current.isFenced else {
                 let isOther = producer.id != current.producer.id

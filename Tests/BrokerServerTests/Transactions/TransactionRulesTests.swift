@@ -137,7 +137,7 @@ import Testing
             let guess = Producer(id: 7, epoch: .max)
             for request: TransactionRequest in [
                 .add(guess, ["t": [0]], clientVersion: 2), end(.max, commits: false),
-                end(last, commits: false), initialize(guess),
+                end(last, commits: true), initialize(guess),
             ] {
                 #expect(step(aborted, request, freshID: 9).answer?.error == .producerFenced)
             }
@@ -271,6 +271,24 @@ import Testing
         #expect(step(complete, request).answer == answer)
         let next = step(complete, .add(Producer(id: 9, epoch: 0), ["t": [1]], clientVersion: 2))
         #expect(next.written?.state == .ongoing)
+    }
+
+    @Test func `a producer goes on after a timeout in its last epoch`() throws {
+        let last = TransactionMetadata.epochMax
+        let open = Self.stored(.ongoing, epoch: last)
+        let aborted = try #require(step(open, .timeOut).written).completed(at: 30)
+        let abort = end(last, commits: false)
+        #expect(TransactionRules.step(aborted, abort, now: 20) == .needsProducerID)
+        let (renewed, answer) = step(aborted, abort, freshID: 9)
+        let successor = Producer(id: 9, epoch: 0)
+        #expect(answer == TransactionAnswer(producer: successor))
+        #expect(step(renewed, abort).answer == answer)
+        #expect(step(renewed, end(last, commits: true)).answer?.error == .producerFenced)
+        let next = step(renewed, .add(successor, ["t": [0]], clientVersion: 2))
+        #expect(next.written?.state == .ongoing)
+        // Not if another client has asked for the id.
+        let taken = try #require(step(open, initialize()).written).completed(at: 30)
+        #expect(step(taken, abort, freshID: 9).answer?.error == .producerFenced)
     }
 
     @Test func `older clients keep their epoch, and may repeat an end`() throws {
