@@ -309,8 +309,8 @@ extension StoredGroups {
 
     /// The tombstones for what a group has kept for longer than `retention`.
     ///
-    /// An empty group that once had members counts from when the last one left, others from the
-    /// commit.
+    /// An offset's age counts from its commit; in an empty group from when the last member left,
+    /// if that was later.
     /// - Parameter used: the topics that the group's members read, whose offsets stay; nil if it
     ///   has no members.
     func expired(

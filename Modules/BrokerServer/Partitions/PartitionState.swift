@@ -36,8 +36,8 @@ struct PartitionState: Sendable {
     /// The sections that this partition has; made when the state is encoded.
     var sections: [Section: @Sendable () -> [UInt8]] = [:]
 
-    /// The first one, which is written as long as the log has no transactions: older releases know
-    /// no other.
+    /// The first one, which is written while the state has neither transactions nor sections: older
+    /// releases know no other.
     private static let version: UInt32 = 1
     private static let versionWithTransactions: UInt32 = 2
     private static let versionWithSections: UInt32 = 3

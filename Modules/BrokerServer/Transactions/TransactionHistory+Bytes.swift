@@ -8,7 +8,7 @@ import NIOCore
 ///   count 4, open transactions: producer id 8, first offset 8, start time 8; count 4, aborted
 ///   ones: producer id 8, first offset 8, last offset 8, last stable offset 8. Big endian.
 extension ProducerState {
-    /// Whether the log has had any transaction.
+    /// Whether anything is still remembered of a transaction.
     var hasTransactions: Bool {
         !transactions.open.isEmpty || !transactions.aborted.isEmpty
             || committed.values.contains { $0.coordinatorEpoch >= 0 }
