@@ -27,6 +27,8 @@ public struct CopyProgress: Sendable {
     ///
     /// If that is more than `delete.retention.ms`, they may have deleted keys that the copy has.
     public private(set) var lagAtGap: Int64 = 0
+    /// Whether it has found records missing since this start.
+    public private(set) var hasMetGap = false
     /// Where others have written before copied records since this start.
     ///
     /// There are 50 ranges at most. The last of so many may also cover copied records.
@@ -67,6 +69,7 @@ public struct CopyProgress: Sendable {
         let (header, next) = (batch.header, sent.last?.next ?? source)
         if header.baseOffset.rawValue > next || header.recordCount != header.offsetCount {
             lagAtGap = max(lagAtGap, now - before)
+            hasMetGap = true
         }
         time = max(before, min(header.maxTimestamp, now))
     }

@@ -5,8 +5,10 @@ import NIOCore
 import RecordBatch
 import Synchronization
 import Testing
+import ToolSupport
 
 @testable import KafkaClient
+@testable import MirrorVerb
 
 /// What `martlet mirror` and `martlet restore` are made of.
 @Suite struct CopyTests {
@@ -291,6 +293,34 @@ import Testing
         map = start(20..<90).map
         map.add(20..<90, at: 45)
         #expect([19, 20, 41].map { map.translate($0) } == [19, 45, 66])
+    }
+
+    @Test func `a mirror that ends behind a gap and before new records warns`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        await there.with { $0.clusterID = "other" }
+        try await ClusterClientTests.send(["a", "b", "c"], over: source)
+        let all = TopicChoice([])
+        var loop = try await MirrorLoop(
+            from: source,
+            to: target,
+            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
+            groupSource: nil,
+            endsWhenCopied: true
+        )
+        // At 0 there is no gap, and at 2 nothing follows.
+        for offset in Int64(0)...2 {
+            let batch = try FetchedBatch(Self.batch(["a"], at: offset), of: Self.place, from: 0)
+            var progress = CopyProgress(source: 0, target: 0)
+            progress.read(batch, now: 0)
+            progress.skip(to: batch.next)
+            await confirmation(expectedCount: offset == 1 ? 1 : 0) { warned in
+                loop.say = { _ in warned() }
+                await loop.warnOfReplacedKeys([Self.place: progress])
+            }
+        }
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a gap behind copied records tells how long the pause was`() throws {

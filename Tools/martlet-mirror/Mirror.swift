@@ -52,6 +52,9 @@ struct Mirror: ToolCommand {
             offsets of groups that this cluster does not take. The rest is copied; with --exit \
             the status is then 1. A partition that gets no leader within --timeout is left out \
             until it has one; with --exit it ends the mirror.
+
+            With --exit, the copy of a compacted topic may lack keys that got a new value during \
+            the run. The mirror warns of that, with status 0; the next run copies them.
             """
     )
 

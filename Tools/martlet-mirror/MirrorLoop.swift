@@ -180,7 +180,10 @@ struct MirrorLoop {
             await session.flush()
             if let failure = session.failure { throw failure }
             if session.hasLostRecords { next = next ?? found }
-            if next == nil { try await groups?.copy(session.progress, looksForGap: true) }
+            if next == nil {
+                try await groups?.copy(session.progress, looksForGap: true)
+                await warnOfReplacedKeys(session.progress)
+            }
             copiedRecords += session.recordCount
             await session.close()
             if let next { found = next }
@@ -199,6 +202,27 @@ struct MirrorLoop {
             noted = [:]
             if let failure = session.failure { throw failure }
             throw error
+        }
+    }
+
+    /// Names compacted topics in which a key's old value may be gone, and its new one not copied.
+    ///
+    /// Only the last session counts: it has copied all that replaced the gaps of earlier ones.
+    func warnOfReplacedKeys(_ progress: [PartitionName: CopyProgress]) async {
+        let thinned = progress.filter(\.value.hasMetGap)
+        guard !thinned.isEmpty else { return }
+        let ends = try? await source.offsets(of: Array(thinned.keys), at: .latest)
+        let grown = thinned.filter { name, copied in (ends?[name] ?? .max) > copied.source }
+        let names = Set(grown.keys.map(\.topic)).sorted()
+        guard !names.isEmpty else { return }
+        let policies = try? await source.values(of: "cleanup.policy", ofTopics: names)
+        for topic in names where policies?[topic]?.contains("compact") != false {
+            say(
+                """
+                martlet mirror: warning: '\(topic)' may have been compacted there during this run, \
+                so keys may be missing here. Run the mirror again when its producers have stopped
+                """
+            )
         }
     }
 
