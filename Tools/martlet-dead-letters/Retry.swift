@@ -20,7 +20,8 @@ struct Retry: ToolCommand {
             The letters stay in the dead letter topic.
 
             --all goes on where it ended last time; it keeps that in the offsets of the consumer \
-            group martlet-dead-letters. Letters that are named are sent whenever they are named.
+            group martlet-dead-letters. Letters that are named are sent whenever they are named. \
+            Run only one --all at a time for a topic: two of them would both send each letter.
 
             A half message that nobody has decided is left out without --commit-half-messages, \
             and stays in the list. A letter that its topic refuses, for instance as too large, or \
