@@ -111,6 +111,8 @@ struct Reset: ToolCommand {
                         + "--to earliest"
                 )
             }
+            let topics = Set(partitions.map(\.topic)).sorted()
+            let shown = yes ? [] : try await client.describe(topics: topics).topics
             let plan = try await client.planReset(ofGroup: name, kind: kind, partitions, to: target)
             try Self.show(plan)
             // Behind a share group's start, records may be done that are to come again.
@@ -122,6 +124,7 @@ struct Reset: ToolCommand {
             guard yes || Terminal.confirm("Set \(count) of group '\(name)'?") else {
                 throw ToolFailure(.refused, "nothing was changed")
             }
+            if !yes { try await client.refuseNewTopics(among: topics, shown: shown) }
             try await commit(changes, kind, client)
             print("set \(count) of group '\(printable(name))'")
         }

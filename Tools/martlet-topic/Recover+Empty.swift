@@ -30,6 +30,7 @@ extension Recover {
         guard yes || Terminal.confirm("Give up all records of \(count)?") else {
             throw ToolFailure(.refused, "nothing was changed")
         }
+        if !yes { try await Self.requireSame(copies, of: partitions, client) }
         for partition in partitions {
             do {
                 try await client.empty(partition, at: offsets[partition] ?? firstOffset ?? 0)

@@ -93,6 +93,7 @@ struct Recover: ToolCommand {
             else {
                 throw ToolFailure(.refused, "nothing was changed")
             }
+            if !yes { try await Self.requireSame(copies, of: partitions, client) }
             try await saying(whenInterrupted: Self.interruption) {
                 // Internal topics come first: then the groups that they keep can be asked, too.
                 var outcomes = try await recover(partitions.filter(Self.isInternal), copies, client)
@@ -257,12 +258,36 @@ struct Recover: ToolCommand {
         var silent: Set<Int32> = []
         let found = try await sideBySide(partitions) { try await client.describeCopies(of: $0) }
         for (partition, (copies, committed)) in zip(partitions, found) {
-            silent.formUnion(copies.filter { $0.end == nil && $0.refusal == nil }.map(\.broker))
+            silent.formUnion(copies.silentBrokers)
             show(partition, copies, committed: committed, brokers)
             shown[partition] = copies
         }
         try await client.requireNoSignOfLife(of: silent)
         return shown
+    }
+
+    /// Throws if copies have come or gone while the question waited, or a silent broker runs now.
+    ///
+    /// The controller takes the best copy that answers then, which may be worse than the one shown.
+    static func requireSame(
+        _ shown: [PartitionName: [CopyDescription]],
+        of partitions: [PartitionName],
+        _ client: ClusterClient
+    ) async throws {
+        var silent: Set<Int32> = []
+        let found = try await sideBySide(partitions) { try await client.describeCopies(of: $0) }
+        for (partition, (now, _)) in zip(partitions, found) {
+            let before = shown[partition] ?? []
+            guard now.holders == before.holders, now.bestEnd ?? 0 >= before.bestEnd ?? 0 else {
+                throw ToolFailure(
+                    .refused,
+                    "the copies of \(partition) are no longer as shown; nothing was changed",
+                    advice: "Run the command again to see what is left now."
+                )
+            }
+            silent.formUnion(now.silentBrokers)
+        }
+        try await client.requireNoSignOfLife(of: silent)
     }
 
     /// Why a broker does not say where its copy ends.
@@ -328,4 +353,8 @@ struct Recover: ToolCommand {
 extension [CopyDescription] {
     /// The highest end offset; nil if no copy can be read.
     var bestEnd: Int64? { compactMap(\.end).max() }
+    /// The brokers whose copies can be read.
+    var holders: Set<Int32> { Set(filter { $0.end != nil }.map(\.broker)) }
+    /// The brokers that do not answer.
+    var silentBrokers: [Int32] { filter { $0.end == nil && $0.refusal == nil }.map(\.broker) }
 }

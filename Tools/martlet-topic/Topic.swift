@@ -366,5 +366,6 @@ struct Delete: ToolCommand {
         guard Terminal.confirm("Delete \(count) with all records?") else {
             throw ToolFailure(.refused, "nothing was deleted")
         }
+        try await client.refuseNewTopics(among: names, shown: topics)
     }
 }

@@ -69,6 +69,7 @@ struct Trim: ToolCommand {
             try await refuseOffsetBehindEnd(of: places, client)
             // What is written while the question waits was not shown, and stays.
             let shown = yes ? [:] : try await ask(places, client)
+            if !yes { try await client.refuseNewTopics(among: [name], shown: [topic]) }
             let failure = try await client.changeEach(of: places, tool: "martlet topic") { place in
                 let id = place.partition
                 do {

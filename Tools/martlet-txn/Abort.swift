@@ -68,6 +68,17 @@ struct Abort: ToolCommand {
             )
         }
         try confirm("Abort the transaction of '\(id)' and shut its producer out?")
+        if !yes {
+            // Else a committed one would be called aborted, and the next one be hit in its place.
+            let now = try await client.described(id)
+            guard now.isOpen, now.state != "PrepareCommit", now.start == transaction.start else {
+                throw ToolFailure(
+                    .refused,
+                    "the transaction has ended meanwhile and may be committed; nothing was changed",
+                    advice: "--yes aborts the one that is open at that moment."
+                )
+            }
+        }
         try await client.abort(transaction: transaction)
         print("aborted the transaction of '\(printable(id))'")
     }
