@@ -179,6 +179,8 @@ extension Replica {
     func seeToDamage(_ error: RaftLogError) {
         if case .entryDamaged(let entry) = error { return noteDamage(entry) }
         if case .baseDamaged = error { return noteBaseDamage("\(error)") }
+        // The log was trimmed or cleaned while the read waited for its turn: nothing is wrong.
+        if case .compacted = error { return }
         LogLines.coldReadFailed(self, error, manager.logger)
         guard case .damaged(let path, let reason) = error, !isSuspect else { return }
         if isOnlyCopy {

@@ -1,5 +1,8 @@
 import Disk
+import LogCapture
 import Model
+import Raft
+import RaftLog
 import Testing
 
 @testable import RaftHost
@@ -21,5 +24,16 @@ extension CleanedLogTests {
         for host in hosts { host.machines[1001]?.firstOffset = 33 }
         #expect(cluster.run(ticks: 2_000) { replicas.allSatisfy { !$0.isBaseDamaged } })
         for host in hosts { #expect(try offsets(cluster, host).suffix(3) == [33, 36, 39]) }
+    }
+
+    @Test func `a read of entries that were just cleaned away logs no error`() throws {
+        let (cluster, host) = try started()
+        let replica = try #require(cluster.replica(host))
+        let answer = Answer<[Entry]>()
+        replica.directory.readEntries(1001, from: 1, to: 2, maxBytes: 1) { answer.result = $0 }
+        cluster.settle()
+        let result = try #require(answer.result)
+        replica.readFailed(try #require(throws: RaftLogError.self) { try result.get() })
+        #expect(!host.log.texts.contains { $0.contains("cannot read its log") })
     }
 }
