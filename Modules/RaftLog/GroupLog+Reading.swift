@@ -278,16 +278,23 @@ extension GroupLog: LogStorage {
 extension GroupLog {
     /// Reads the newest snapshot at a start; blocks.
     ///
-    /// Nobody can replace a partition's only copy, and its records do not depend on this file. So
-    /// ``LogDirectory/loadState(of:)`` tells of damage there, if no later state is whole.
+    /// A partition's records do not depend on this file. An only copy goes on without it, and so
+    /// does one with a later state: ``LogDirectory/loadState(of:)`` tells if none is whole.
     func readSnapshot(_ reader: SegmentReader) throws(RaftLogError) -> Snapshot? {
         guard let mark = store.state.snapshot else { return nil }
         do throws(RaftLogError) {
             return try SnapshotFile.read(mark, identity, in: store.directory, reader.files.store)
         } catch {
-            guard case .damaged = error, isSoleVoter, identity.group != .metadata else {
-                throw error
-            }
+            guard case .damaged = error, identity.group != .metadata else { throw error }
+            if isSoleVoter { return nil }
+            let disk = reader.files.store
+            let states = StatePointFiles(
+                directory: store.directory,
+                identity: identity,
+                files: disk
+            )
+            let saved = try states.indexes() + states.recent.indexes()
+            guard saved.contains(where: { $0 > mark.point.index }) else { throw error }
             return nil
         }
     }

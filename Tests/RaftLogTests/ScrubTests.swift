@@ -193,6 +193,19 @@ import Testing
         #expect(throws: RaftLogError.self) { try again.directory.loadState(of: found) }
     }
 
+    @Test func `a copy with a later state starts without its damaged snapshot`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        try harness.submit([RecoveryTests.install(log, at: 50, term: 1)])
+        try StatePointTests.addSegment(harness, log, state: 7)
+        try harness.close()
+        harness.files.flipBit(of: try path(".snapshot", harness), at: 3)
+        let again = try Harness(harness.files)
+        let found = try #require(again.groups[1001])
+        #expect(!found.isSuspect)
+        #expect(try again.directory.loadState(of: found)?.state == [7, 1, 2])
+    }
+
     @Test func `a long batch is read in parts`() throws {
         let harness = try Harness()
         let log = try harness.create(1001)
