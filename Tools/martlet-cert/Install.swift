@@ -64,7 +64,7 @@ struct Install: ToolCommand {
 
     func perform() async throws {
         var files = try Self.files(in: folder)
-        let daemons = try daemons()
+        var daemons = try daemons()
         try refuseSharedPorts(daemons)
         let tls = "\(settingsFolder)/tls"
         if keepAuthorities { files = try files.map { try Self.joined($0, withThatIn: tls) } }
@@ -82,6 +82,9 @@ struct Install: ToolCommand {
             }
         }
         if !yes { try askAboutRevoked(files, in: tls) }
+        // Settings that were edited while a question waited must not be written over.
+        daemons = try self.daemons()
+        try refuseSharedPorts(daemons)
         // Otherwise a renewal would open the keys to the daemons' group again.
         let asCredentials =
             try credentials

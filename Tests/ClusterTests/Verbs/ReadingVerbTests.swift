@@ -78,6 +78,21 @@ extension ClusterTests {
             #expect(result.isSuccess, "\(result.report)")
         }
 
+        @Test func `settings that are edited while install asks are kept`() async throws {
+            let script = """
+                \(Self.store); mkdir -p e/tls; echo other > e/tls/peer.key
+                printf 'broker_id: 1\\ndata_directory: d\\n' > e/brokerd.yaml
+                echo 'controllers: ["1@127.0.0.1:9190"]' >> e/brokerd.yaml
+                {
+                    until test -s asked; do sleep 0.1; done
+                    echo 'authorization: on' >> e/brokerd.yaml; echo yes
+                } | $verb install s/machines/b1 --etc e 2> asked
+                grep peer_tls e/brokerd.yaml; grep 'authorization: on' e/brokerd.yaml
+                """
+            let result = try await run("cert", script, input: "")
+            #expect(result.isSuccess, "\(result.report)")
+        }
+
         @Test func `what a client has chosen does not steer the terminal of why`() async throws {
             let journal = """
                 __REALTIME_TIMESTAMP=1781000000000000
