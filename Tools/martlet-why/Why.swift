@@ -20,7 +20,8 @@ struct Why: ToolCommand {
             transaction that nobody ends and that holds readers up. It needs no running cluster. \
             Name every machine of the cluster with --host (read by ssh), or give it journals that \
             were copied; without either it reads this machine's, with those that \
-            systemd-journal-remote has gathered here.
+            systemd-journal-remote has gathered here. Of several clusters in the journals it \
+            shows the one that wrote last: leave out a new machine that has not joined yet.
             """
     )
 
