@@ -99,7 +99,8 @@ struct Reassign: ToolCommand {
         _ copies: Int,
         _ client: ClusterClient
     ) async throws {
-        let cluster = try await client.describe(topics: Set(partitions.map(\.topic)).sorted())
+        let topics = Set(partitions.map(\.topic)).sorted()
+        let cluster = try await client.describe(topics: topics)
         let described = cluster.partitionsByName
         // Copies that are only coming do not count yet.
         let ongoing = try await client.reassignmentsByName()
@@ -120,6 +121,7 @@ struct Reassign: ToolCommand {
         guard Terminal.confirm("Give up the other copies?") else {
             throw ToolFailure(.refused, "nothing was moved")
         }
+        try await client.refuseNewTopics(among: topics, shown: cluster.topics)
     }
 
     /// The moves of one partition, or of all partitions that can be moved so.

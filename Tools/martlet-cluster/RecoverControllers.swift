@@ -67,6 +67,12 @@ struct RecoverControllers: ToolCommand {
         guard yes || Terminal.confirm("Begin with controller \(settings.controllerID)?") else {
             throw ToolFailure(.refused, "nothing was changed")
         }
+        if !yes {
+            // A controller may have come back while the question waited.
+            try await requireStopped(newest.copy.metadata.controllerReplicas)
+            try requireEmpty(settings.dataDirectory, files)
+            try requireSame(copies, files)
+        }
         // Half a directory has the cluster's id, and none of its metadata.
         let advice = """
             Do not start controllerd: empty \(settings.dataDirectory), and run this command again.
@@ -119,6 +125,20 @@ struct RecoverControllers: ToolCommand {
                 .refused,
                 "'\(path)' is not empty",
                 advice: "Stop controllerd and move the directory away; keep it until all is well."
+            )
+        }
+    }
+
+    /// What the brokers have learned since their copies were read would be lost.
+    private func requireSame(_ shown: [Copy], _ files: RealFiles) throws {
+        for (old, new) in zip(shown, try read(files))
+        where old.copy.metadata.version != new.copy.metadata.version
+            || old.copy.epoch != new.copy.epoch
+        {
+            throw ToolFailure(
+                .refused,
+                "the copy in \(new.path) is no longer as shown; nothing was changed",
+                advice: "If the controllers are still lost, run this again with fresh copies."
             )
         }
     }

@@ -64,9 +64,53 @@ extension ClusterTests {
             }
         }
 
+        @Test(arguments: ["seems to run", "is not empty", "no longer as shown"])
+        func `a yes does not count after a controller has come back`(_ why: String) async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("late-controller", shape) { cluster in
+                try await cluster.succeed("topic", "create t --partitions 1")
+                try await cluster.succeed("produce", "t", input: "old\n")
+                let controller = cluster.controllers[0]
+                let (data, copy) = (controller.dataDirectory, cluster.broker(1).dataDirectory)
+                controller.send(SIGKILL)
+                _ = try await controller.untilEnded()
+                try #require(rename(data, "\(data).away") == 0)
+                let command = "cluster recover-controllers"
+                let options = [copy, "--config", controller.settingsFile]
+                let said = try await Self.refusal(of: command, options: options, cluster) {
+                    try #require(rename("\(data).away", data) == 0)
+                    try controller.start()
+                    try await controller.waitUntilReady()
+                    try await cluster.succeed("topic", "create u --partitions 1")
+                    try await cluster.succeed("produce", "u", input: "new\n")
+                    guard why != "seems to run" else { return }
+                    controller.send(SIGKILL)
+                    _ = try await controller.untilEnded()
+                    if why != "is not empty" { Places.remove(data) }
+                }
+                #expect(said.contains(why))
+            }
+        }
+
+        @Test func `a yes does not give up the copies of a new topic`() async throws {
+            try await TestCluster.run("late-reassign") { cluster in
+                let create = "create t --partitions 1 --replication-factor 3"
+                try await cluster.succeed("topic", create)
+                _ = try await cluster.partitionsInSync("t")
+                let said = try await Self.refusal(of: "cluster reassign t --to 1", cluster) {
+                    try await cluster.succeed("topic", "delete t --yes")
+                    try await cluster.succeed("topic", create)
+                    _ = try await cluster.partitionsInSync("t")
+                }
+                #expect(said.contains("was created while the question waited"))
+            }
+        }
+
         /// Answers a verb with yes after a change, expects status 1, and gives what it has said.
         private static func refusal(
             of command: String,
+            options: [String]? = nil,
             _ cluster: TestCluster,
             after change: () async throws -> Void
         ) async throws -> String {
@@ -78,7 +122,7 @@ extension ClusterTests {
             defer { close(keyboard) }
             let verb = try ChildProcess(
                 Places.product("martlet-\(words[0])"),
-                words.dropFirst() + ["--bootstrap", cluster.bootstrap],
+                words.dropFirst() + (options ?? ["--bootstrap", cluster.bootstrap]),
                 environment: commandEnvironment(),
                 input: answer,
                 output: log,
