@@ -48,10 +48,10 @@ public struct LeaderHistory: Sendable {
 
     /// Reads the entries of any number of journals, in any order.
     public init(of subject: Subject, in entries: [JournalEntry]) {
-        let own = entries.keeping(cluster: entries.newestCluster(with: subject))
+        let all = entries.sorted { $0.time < $1.time }
+        let own = all.keeping(cluster: all.mainCluster(with: subject))
         let group = Self.group(of: subject, in: own)
-        let entries = own.sorted { $0.time < $1.time }
-            .withoutOtherClusters(than: subject, group: group)
+        let entries = own.withoutOtherClusters(than: subject, group: group)
         let nodes = NodeJournals(of: subject, in: entries)
         var leaders: [UInt64: Leader] = [:]
         for entry in entries where entry.isEvent(.leaderElected) {

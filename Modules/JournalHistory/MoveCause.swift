@@ -254,7 +254,8 @@ struct MoveCause {
                 end: end.end
             )
         }
-        if let start = former(from).last(where: { $0.isEvent(.daemonReady) }) {
+        let starts = former(from).filter { $0.isEvent(.daemonReady) }
+        if let start = starts.last(where: { $0.hasWriter(of: to.entry) }) {
             return Finding(
                 text: "\(name(from)) was restarted, and elected again",
                 evidence: [start]

@@ -1,14 +1,24 @@
 // After its installation each machine is a cluster of its own, with the same numbers for daemons,
 // groups and changes. Its journal keeps these entries when it joins another cluster.
 extension [JournalEntry] {
-    /// The cluster of the newest entry about a partition; for the controllers, the one named last.
-    func newestCluster(with subject: LeaderHistory.Subject) -> String? {
-        lazy.filter { entry in
-            guard case .partition(let topic, let number) = subject else {
-                return entry.cluster != nil
+    /// Of the clusters that tell of a subject, the one that most machines belong to at the end.
+    ///
+    /// Of equal ones it is the one that told of it last. The entries are in order of time.
+    func mainCluster(with subject: LeaderHistory.Subject) -> String? {
+        var clusterOfHost: [String: String] = [:]
+        var lastTimes: [String: Int64] = [:]
+        for entry in self {
+            guard let cluster = entry.cluster else { continue }
+            clusterOfHost[entry.host] = cluster
+            if case .partition(let topic, let number) = subject, !entry.isAbout(topic, number) {
+                continue
             }
-            return entry.isAbout(topic, number)
-        }.max { $0.time < $1.time }?.cluster
+            lastTimes[cluster] = entry.time
+        }
+        let ranks = lastTimes.map { cluster, time in
+            (hosts: clusterOfHost.count { $0.value == cluster }, time: time, cluster: cluster)
+        }
+        return ranks.max(by: <)?.cluster
     }
 
     /// Leaves out the entries of processes that name another cluster; nil leaves out none.

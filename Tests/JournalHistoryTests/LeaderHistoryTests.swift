@@ -336,6 +336,15 @@ private struct Journals {
         )
     }
 
+    @Test func `a later restart is not the cause of an election`() {
+        var journals = Journals()
+        journals.leads(2, 10, term: 3, "no-leader")
+        journals.leads(2, 21, term: 4, "no-leader")
+        journals.process[2] = 101
+        journals.broker(2, 21.5, "ready", .daemonReady)
+        #expect(journals.history().moves.last?.cause.contains("restarted") == false)
+    }
+
     @Test func `of two topics of one name the newest counts, and other groups do not`() {
         var journals = Journals()
         journals.leads(1, 10, term: 7, "no-leader", group: 1001)

@@ -11,7 +11,7 @@ import Testing
         let role = subject == .controllers ? "MARTLET_CONTROLLER" : "MARTLET_BROKER"
         let entries = zip(1..., elections).compactMap { node, election in
             var fields = ["MARTLET_TOPIC": "t", "MARTLET_PARTITION": "0"]
-            for name in [role, "_PID", "__REALTIME_TIMESTAMP"] { fields[name] = "\(node)" }
+            for name in [role, "_HOSTNAME", "__REALTIME_TIMESTAMP"] { fields[name] = "\(node)" }
             fields["MESSAGE_ID"] = MessageID.leaderElected.description
             fields["MARTLET_GROUP"] = "\(election.group)"
             fields["MARTLET_TERM"] = "\(election.term)"
@@ -25,6 +25,11 @@ import Testing
         #expect(leaders(of: .controllers, [("old", 1, 9), ("new", 1, 1)]) == [2])
         let partition = LeaderHistory.Subject.partition(topic: "t", number: 0)
         #expect(leaders(of: partition, [("old", 1009, 1), ("new", 1001, 1)]) == [2])
+    }
+
+    @Test func `a new machine that has not joined yet does not hide the cluster`() {
+        let found = leaders(of: .controllers, [("own", 1, 1), ("own", 1, 2), ("new", 1, 1)])
+        #expect(found == [1, 2])
     }
 
     @Test func `entries of a release that names no cluster count`() {

@@ -21,7 +21,7 @@ struct Why: ToolCommand {
             Name every machine of the cluster with --host (read by ssh), or give it journals that \
             were copied; without either it reads this machine's, with those that \
             systemd-journal-remote has gathered here. Of several clusters in the journals it \
-            shows the one that wrote last: leave out a new machine that has not joined yet.
+            shows the one with the most machines, or else the one that wrote last.
             """
     )
 
