@@ -52,7 +52,8 @@ struct CompactionRules: Equatable, Sendable {
         let first = min(learnt, cleaned)
         guard let last = log.ended.last, last.end > first else { return nil }
         var (end, dirtyBytes, isOverdue) = (Offset?.none, UInt64(0), learnt < cleaned)
-        var began: Int64?
+        // Nobody knows when the first segment began, so any `lagMax` that is set may be over.
+        var began: Int64 = 0
         for segment in log.ended {
             if segment.end > first {
                 // Where age does not matter, a clock that is behind stops no cleaning.
@@ -62,8 +63,7 @@ struct CompactionRules: Equatable, Sendable {
             }
             if segment.end > cleaned {
                 dirtyBytes &+= segment.bytes
-                isOverdue =
-                    isOverdue || segment.end <= goal || now &- (began ?? segment.newest) >= lagMax
+                isOverdue = isOverdue || segment.end <= goal || now &- began >= lagMax
             }
             began = segment.time
         }

@@ -83,6 +83,14 @@ import Testing
         #expect(Self.end(old, history, cleaned: 400, bytesLeft: 1 << 40, hours: 7) == 500)
     }
 
+    @Test func `the first segment does not wait until its newest record is old`() {
+        let history = RetentionTests.history(segments: 1, bytes: 100)
+        let never = ConfigEntry("min.cleanable.dirty.ratio", "1")
+        let lag = ConfigEntry("max.compaction.lag.ms", "\(Self.hour)")
+        #expect(Self.end([never], history, hours: 1) == nil)
+        #expect(Self.end([never, lag], history, hours: 1) == 100)
+    }
+
     @Test func `a segment ends in time for its records to be cleaned`() {
         let open = LogHistory.Segment(end: 900, bytes: 9, maxTimestamp: 5, time: 5)
         let history = LogHistory(start: 0, ended: [], open: open)
