@@ -27,6 +27,8 @@ final class LogUpkeep {
     private var tendedPlace = 0
     /// Which partition's log was cleaned last.
     private var cleanedPlace = 0
+    /// How many logs behind that one may still be looked at before the next `cleanLogs`.
+    private var placesLeft = 0
     /// Whether a log of this shard is being cleaned.
     private(set) var isCleaning = false
     private var expired = ExpiredRecords()
@@ -76,19 +78,32 @@ final class LogUpkeep {
     ///
     /// One at a time, of all shards: each may take all of the memory that there is for keys.
     func cleanLogs() {
+        if !isCleaning { placesLeft = shard.table.all.count }
+        cleanNextLog()
+    }
+
+    /// Goes on to the logs that `cleanLogs` has not reached; called with the ticks in between.
+    ///
+    /// So a small log does not take a whole second, and a busy one is not cleaned with every tick.
+    func cleanNextLog() {
         let number = shard.others.number
         // A plan sorts the log's aborted transactions: it is not made again while the shard waits.
         guard !isCleaning, !limits.cleaningTurns.withLock({ $0.keepsWaiting(number) }) else {
             return
         }
-        guard let due = nextDue() else { return limits.cleaningTurns.withLock { $0.leave(number) } }
+        guard placesLeft > 0, let due = nextDue() else {
+            placesLeft = 0
+            return limits.cleaningTurns.withLock { $0.leave(number) }
+        }
         guard limits.cleaningTurns.withLock({ $0.begin(number) }) else { return }
-        (isCleaning, cleanedPlace) = (true, due.place)
-        clean(shard.table.all[due.place], due.plan, upTo: due.upTo)
+        let partitions = shard.table.all
+        (isCleaning, cleanedPlace) = (true, (cleanedPlace + due.steps) % partitions.count)
+        placesLeft -= due.steps
+        clean(partitions[cleanedPlace], due.plan, upTo: due.upTo)
     }
 
-    /// The next log here that is due, and the place of its partition; nil if none is.
-    private func nextDue() -> (place: Int, plan: BatchCleaner.Plan, upTo: LogIndex)? {
+    /// The next log here that is due, and how far it is behind the last one; nil if none is.
+    private func nextDue() -> (steps: Int, plan: BatchCleaner.Plan, upTo: LogIndex)? {
         guard shard.shared.metadata.featureLevel >= FeatureLevel.cleanedLogs,
             let time = shard.retentionTime
         else { return nil }
@@ -96,10 +111,10 @@ final class LogUpkeep {
         let partitions = shard.table.all
         let keysMax = shard.options.cleaningKeysMax
         // Each has its turn, however much is written to the others.
-        for step in 0..<partitions.count {
+        for step in 0..<min(placesLeft, partitions.count) {
             let place = (cleanedPlace + 1 + step) % partitions.count
             if let due = partitions[place].cleaningDue(keysMax: keysMax, now: now, agreed: time) {
-                return (place, due.plan, due.upTo)
+                return (step + 1, due.plan, due.upTo)
             }
         }
         return nil

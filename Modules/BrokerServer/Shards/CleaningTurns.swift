@@ -1,6 +1,6 @@
 /// Lets one shard at a time clean a log, in the order in which they have asked.
 ///
-/// Shards ask once a second, each at its own moment. Without an order, the one whose moment comes
+/// Shards ask with each tick, each at its own moment. Without an order, the one whose moment comes
 /// first would win every time, and the logs of the others would grow.
 struct CleaningTurns: Sendable {
     private var isTaken = false

@@ -160,7 +160,7 @@ final class Shard {
         shares.tick()
         delays.tick(ticks)
         announceNews(ticks)
-        guard ticks % 10 == 0 else { return }
+        guard ticks % 10 == 0 else { return upkeep.cleanNextLog() }
         upkeep.tendLogs()
         upkeep.cleanLogs()
         lookAtReaders()
