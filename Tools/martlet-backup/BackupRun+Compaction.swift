@@ -9,28 +9,22 @@ import ToolSupport
 extension BackupRun {
     private static let extraPassesMax = 3
 
-    /// Copies what has come meanwhile to compacted partitions in which records were missing.
+    /// Copies what has come meanwhile, if records were missing in compacted partitions.
     ///
-    /// A pass that finds no gap has all the values that have replaced the missing ones.
+    /// A pass that finds no gap has all the values that have replaced the missing ones. Each pass
+    /// takes all topics and groups: a compacted topic may say how far a program is in the others.
     func followCompaction() async throws {
         for _ in 0..<Self.extraPassesMax {
-            let ends = try await newEndsBehindGaps()
-            guard !ends.isEmpty else { return }
-            state.withLock { state in
-                for (place, topic) in state.manifest.topics.enumerated() {
-                    for (number, partition) in topic.partitions.enumerated() {
-                        guard let end = ends[PartitionName(topic.name, partition.id)] else {
-                            continue
-                        }
-                        state.manifest.topics[place].partitions[number].end = end.offset
-                        state.manifest.topics[place].partitions[number].epoch = end.epoch
-                    }
-                }
-            }
+            guard try await !topicsGrownBehindGaps().isEmpty else { return }
+            let left = try await topicsLeft()
+            guard !left.isEmpty else { return }
+            let deleted = state.withLock { $0.topics }.subtracting(left)
+            if !deleted.isEmpty { try copyCommits(of: deleted) }
+            try await prepare(Array(left))
             try await copyRecords()
             try requireAllPartitions()
         }
-        let behind = Set(try await newEndsBehindGaps().keys.map(\.topic))
+        let behind = try await topicsGrownBehindGaps()
         for topic in state.withLock({ $0.manifest.topics }) where behind.contains(topic.name) {
             // Delays leave gaps among the newest records, too.
             guard topic.settings["martlet.delay.enable"] != "true" else { continue }
@@ -43,30 +37,30 @@ extension BackupRun {
         }
     }
 
-    /// The ends of compacted partitions that had gaps in the last pass and have grown since.
-    private func newEndsBehindGaps() async throws -> [PartitionName: LogMark] {
+    /// The topics of this run that have not been deleted since it began.
+    private func topicsLeft() async throws -> Set<String> {
+        let (topics, ids) = state.withLock { ($0.topics, $0.ids) }
+        let present = try await client.describe(topics: nil).topics
+        return topics.intersection(present.filter { ids[$0.name] == $0.id }.map(\.name))
+    }
+
+    /// The compacted topics with partitions that had gaps in the last pass and have grown since.
+    private func topicsGrownBehindGaps() async throws -> Set<String> {
         let (manifest, gapless) = state.withLock { ($0.manifest, $0.gaplessEnds) }
         var copied: [PartitionName: Int64] = [:]
-        var topics: [BackupManifest.Topic] = []
         for topic in manifest.topics {
             let thinned = topic.partitions.filter {
                 gapless[PartitionName(topic.name, $0.id)] ?? .max < $0.end
             }
             guard !thinned.isEmpty, await mayBeCompacted(topic.name) else { continue }
             for one in thinned { copied[PartitionName(topic.name, one.id)] = one.next }
-            topics.append(topic)
         }
-        guard !copied.isEmpty else { return [:] }
-        let latest = try await client.ends(of: Array(copied.keys))
-        // With a new epoch in the manifest, no later run would see such a loss.
-        try await refuseLosses(since: topics, ends: latest)
-        let stable = await client.lastStableOffsets(of: Array(copied.keys))
-        var ends: [PartitionName: LogMark] = [:]
-        for (name, mark) in latest {
-            let end = min(mark.offset, stable[name] ?? .max)
-            if end > copied[name] ?? .max { ends[name] = LogMark(offset: end, epoch: mark.epoch) }
-        }
-        return ends
+        guard !copied.isEmpty else { return [] }
+        let left = try await topicsLeft()
+        let names = copied.keys.filter { left.contains($0.topic) }
+        let stable = await client.lastStableOffsets(of: names)
+        // One that does not answer may have grown.
+        return Set(names.filter { stable[$0] ?? .max > copied[$0] ?? 0 }.map(\.topic))
     }
 
     private func mayBeCompacted(_ topic: String) async -> Bool {

@@ -17,7 +17,7 @@ final class BackupRun: Sendable {
         var topics: Set<String> = []
         /// The ids that they had when this run began.
         var ids: [String: UniqueID] = [:]
-        /// What groups had committed when this run began.
+        /// What groups had committed when the last pass began.
         var commits: Result<GroupCommits, KafkaClientError> = .success(GroupCommits())
         /// How many partitions this run leaves out, as a whole or from damaged records on.
         var missedCount = 0
@@ -194,7 +194,7 @@ final class BackupRun: Sendable {
     /// Throws if partitions have lost records that the backup has.
     ///
     /// Their new records get offsets that are taken in the files.
-    func refuseLosses(
+    private func refuseLosses(
         since topics: [BackupManifest.Topic],
         ends: [PartitionName: LogMark]
     ) async throws {
@@ -388,9 +388,11 @@ final class BackupRun: Sendable {
 
     // MARK: Groups
 
-    /// Saves what consumer groups had committed when the run began, and ends the backup.
-    func copyCommits() throws {
-        let topics = state.withLock { $0.topics }
+    /// Saves what consumer groups had committed when the last pass began, and ends the backup.
+    ///
+    /// - Parameter chosen: the topics whose backup ends; nil for all of this run.
+    func copyCommits(of chosen: Set<String>? = nil) throws {
+        let topics = chosen ?? state.withLock { $0.topics }
         var manifest = state.withLock { $0.manifest }
         let commits = try state.withLock { $0.commits }.get()
         // Only now: a run that fails leaves those of the run before. And a group that could not be

@@ -19,21 +19,34 @@ extension ClusterTests {
                     return try await cluster.attempt("topic", "create t \(options)").isSuccess
                 }
                 try await cluster.succeed("produce", "t --key-separator =", input: "k=old\n")
+                for topic in ["rows", "gone"] {
+                    try await cluster.succeed("topic", "create \(topic) --partitions 1")
+                    try await cluster.succeed("produce", topic, input: "1\n")
+                }
                 let addresses = [Address(cluster.bootstrap)].compactMap(\.self)
                 let client = ClusterClient(bootstrap: addresses)
                 let folder = BackupFolder("\(cluster.directory)/files")
                 try folder.lock().release()
                 let run = try BackupRun(client, folder)
-                try await run.prepare(["t"])
+                try await run.prepare(["t", "rows", "gone"])
+                try await cluster.succeed("produce", "rows", input: "2\n")
                 try await cluster.succeed("produce", "t --key-separator =", input: "k=new\n")
                 // Compaction would do the same, but much later.
                 try await cluster.succeed("topic", "trim t --partition 0 --before 1 --yes")
                 try await run.copyRecords()
+                try await cluster.succeed("topic", "delete gone --yes")
+                try await eventually("the broker has forgotten the topic") {
+                    try await client.describe(topics: nil).topics.allSatisfy { $0.name != "gone" }
+                }
                 try await run.followCompaction()
                 try run.copyCommits()
                 await client.close()
-                try await cluster.succeed("restore", "\(folder.path) --as copy")
+                try await cluster.succeed("restore", "\(folder.path) t --as copy")
                 #expect(try await cluster.succeed("consume", "copy -e") == "new\n")
+                // The other topics are as new as that key, and a deleted one stays whole.
+                try await cluster.succeed("restore", "\(folder.path) rows --as later")
+                #expect(try await cluster.succeed("consume", "later -e") == "1\n2\n")
+                #expect(try folder.manifest().lacks.isEmpty)
             }
         }
     }
