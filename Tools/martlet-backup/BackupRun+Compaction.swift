@@ -15,6 +15,7 @@ extension BackupRun {
     /// takes all topics and groups: a compacted topic may say how far a program is in the others.
     func followCompaction() async throws {
         for _ in 0..<Self.extraPassesMax {
+            try keepCommits()
             guard try await !topicsGrownBehindGaps().isEmpty else { return }
             let left = try await topicsLeft()
             guard !left.isEmpty else { return }

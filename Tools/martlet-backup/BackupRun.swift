@@ -76,7 +76,8 @@ final class BackupRun: Sendable {
         let starts = try await starts(of: all)
         let partitions = all.filter { starts[$0] != nil }
         let chosen = Set(topics.map(\.name))
-        let groups = Set(before.commits.filter { chosen.contains($0.topic) }.map(\.group))
+        let noted = state.withLock { $0.manifest.commits }
+        let groups = Set(noted.filter { chosen.contains($0.topic) }.map(\.group))
         let (commits, latest) = try await client.commitsAndEnds(of: partitions, knownGroups: groups)
         let ends = try await ends(latest.mapValues(\.offset), of: partitions, from: starts)
         let settings = try await client.ownConfigs(ofTopics: topics.map(\.name))
@@ -388,6 +389,15 @@ final class BackupRun: Sendable {
 
     // MARK: Groups
 
+    /// Saves the offsets of groups of a whole pass: the next one may fail, or not reach them all.
+    func keepCommits() throws {
+        try state.withLock { state in
+            guard case .success(let commits) = state.commits else { return }
+            state.manifest.take(commits, of: state.topics)
+            try folder.save(state.manifest)
+        }
+    }
+
     /// Saves what consumer groups had committed when the last pass began, and ends the backup.
     ///
     /// - Parameter chosen: the topics whose backup ends; nil for all of this run.
@@ -395,9 +405,7 @@ final class BackupRun: Sendable {
         let topics = chosen ?? state.withLock { $0.topics }
         var manifest = state.withLock { $0.manifest }
         let commits = try state.withLock { $0.commits }.get()
-        // Only now: a run that fails leaves those of the run before. And a group that could not be
-        // asked may still exist: its old offsets are better than none.
-        manifest.commits.removeAll { topics.contains($0.topic) && commits.offsets[$0.group] != nil }
+        manifest.take(commits, of: topics)
         if commits.mayLackSome {
             Terminal.say(
                 "martlet backup: not all coordinators of groups answer; their groups keep the "
@@ -405,28 +413,12 @@ final class BackupRun: Sendable {
             )
         } else {
             let kept = manifest.commits.filter { topics.contains($0.topic) }
-            for group in Set(kept.map(\.group)).sorted() {
+            for group in Set(kept.map(\.group)).sorted() where commits.offsets[group] == nil {
                 Terminal.say(
                     "martlet backup: the cluster does not tell this user of group "
                         + "'\(printable(group))', which keeps the offsets of the backup before"
                 )
             }
-        }
-        for (group, offsets) in commits.offsets {
-            for (name, committed) in offsets where topics.contains(name.topic) {
-                manifest.commits.append(
-                    BackupManifest.Commit(
-                        group: group,
-                        topic: name.topic,
-                        partition: name.partition,
-                        offset: committed.offset,
-                        note: committed.note
-                    )
-                )
-            }
-        }
-        manifest.commits.sort {
-            ($0.group, $0.topic, $0.partition) < ($1.group, $1.topic, $1.partition)
         }
         for place in manifest.topics.indices where topics.contains(manifest.topics[place].name) {
             manifest.topics[place].hasCommits = true

@@ -23,6 +23,9 @@ extension ClusterTests {
                     try await cluster.succeed("topic", "create \(topic) --partitions 1")
                     try await cluster.succeed("produce", topic, input: "1\n")
                 }
+                for group in ["stays", "leaves"] {
+                    try await cluster.succeed("group", "reset \(group) rows --to 1 --yes")
+                }
                 let addresses = [Address(cluster.bootstrap)].compactMap(\.self)
                 let client = ClusterClient(bootstrap: addresses)
                 let folder = BackupFolder("\(cluster.directory)/files")
@@ -38,7 +41,11 @@ extension ClusterTests {
                 try await eventually("the broker has forgotten the topic") {
                     try await client.describe(topics: nil).topics.allSatisfy { $0.name != "gone" }
                 }
+                try await cluster.succeed("group", "delete leaves")
                 try await run.followCompaction()
+                // A run that is killed here has the offsets of groups, but is not called whole.
+                #expect(try folder.manifest().commits.map(\.group) == ["stays"])
+                #expect(try !folder.manifest().lacks.isEmpty)
                 try run.copyCommits()
                 await client.close()
                 try await cluster.succeed("restore", "\(folder.path) t --as copy")
