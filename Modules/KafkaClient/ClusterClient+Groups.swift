@@ -259,13 +259,18 @@ extension ClusterClient {
         return parts
     }
 
-    private func commitAtOnce(
+    /// Commits in one request, as a member of the group or from outside.
+    func commitAtOnce(
         _ offsets: [PartitionName: GroupOffset],
-        toGroup name: String
+        toGroup name: String,
+        member: (id: String, epoch: Int32)? = nil
     ) async throws(KafkaClientError) -> [PartitionName: KafkaClientError] {
         typealias Topic = OffsetCommitRequest.OffsetCommitRequestTopic
         var request = OffsetCommitRequest()
         request.groupId = name
+        if let member {
+            (request.memberId, request.generationIdOrMemberEpoch) = (member.id, member.epoch)
+        }
         request.topics = Self.byTopic(offsets.keys).map { name, partitions in
             var topic = Topic()
             topic.name = name

@@ -21,7 +21,9 @@ struct Retry: ToolCommand {
 
             --all goes on where it ended last time; it keeps that in the offsets of the consumer \
             group martlet-dead-letters. Letters that are named are sent whenever they are named. \
-            Run only one --all at a time for a topic: two of them would both send each letter.
+            Only one --all at a time works on a topic: another waits for it, for a minute or for \
+            --timeout if that is longer. A run that is killed or paused keeps the topic until its \
+            session ends (45 s by default), and its last letters may be sent again.
 
             A half message that nobody has decided is left out without --commit-half-messages, \
             and stays in the list. A letter that its topic refuses, for instance as too large, or \
@@ -108,7 +110,42 @@ struct Retry: ToolCommand {
 
     /// Sends all letters that wait, and returns how many half messages it has left out.
     private func sendAll(_ source: LetterTopic, by sender: LetterSender) async throws -> Int {
+        let ranges = try await source.ranges(withRetried: false)
+        guard ranges.contains(where: { !$0.offsets.isEmpty }) else { return 0 }
+        let lock = GroupLock(topic, inGroup: RetriedLetters.group, of: source.client)
+        try await acquire(lock)
+        do {
+            let halves = try await sendAll(source, by: sender, holding: lock)
+            await lock.release()
+            return halves
+        } catch {
+            await lock.release()
+            throw error
+        }
+    }
+
+    private func acquire(_ lock: GroupLock) async throws {
+        if try await lock.tryToAcquire() { return }
+        // The lock of a run that was killed ends within this time.
+        let seconds = max(60, cluster.timeout)
+        let busy = "another `retry --all` works on '\(topic)'"
+        Terminal.say("\(busy), or was just killed; waiting for up to \(Words.seconds(seconds))")
+        let end = ContinuousClock.now + .seconds(seconds)
+        while ContinuousClock.now < end {
+            try await Task.sleep(for: .milliseconds(500))
+            if try await lock.tryToAcquire() { return }
+        }
+        let advice = "`martlet group describe \(RetriedLetters.group)` shows where it runs."
+        throw ToolFailure(.refused, "nothing was sent: \(busy)", advice: advice)
+    }
+
+    private func sendAll(
+        _ source: LetterTopic,
+        by sender: LetterSender,
+        holding lock: GroupLock
+    ) async throws -> Int {
         var halves = 0
+        // The last holder of the lock may have sent letters, so the ranges are read again.
         for range in try await source.ranges(withRetried: false) {
             var leftOut: [Int64] = []
             try await source.read(range.offsets, of: range.partition) { read, next in
@@ -119,11 +156,14 @@ struct Retry: ToolCommand {
                     // Also before the first letter: if nothing can be noted, nothing is sent.
                     let end = rest.first?.place.offset ?? next
                     let reached = range.retried.advanced(to: end, without: leftOut).committed
-                    let refused = try await source.client.commit(
-                        [PartitionName(topic, range.partition): reached],
-                        toGroup: RetriedLetters.group
-                    )
-                    if let error = refused.values.first { throw error }
+                    let partition = PartitionName(topic, range.partition)
+                    guard try await lock.commit(reached, for: partition) else {
+                        throw ToolFailure(
+                            .refused,
+                            "this run was paused or cut off for too long, and has lost its lock",
+                            advice: "Run it again. Its last letters may be sent twice."
+                        )
+                    }
                     guard !rest.isEmpty else { return }
                     let part = try await nextPart(of: rest, for: sender)
                     try await sender.send(part.filter { !isLeftOut($0) })

@@ -1,5 +1,7 @@
 import ClusterHarness
 import Glibc
+import KafkaClient
+import Model
 import Testing
 
 extension ClusterTests {
@@ -69,6 +71,39 @@ extension ClusterTests {
                 try await cluster.succeed("topic", "alter closed --reset min.insync.replicas")
                 try await cluster.succeed("dead-letters", retry)
                 #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\na\n")
+            }
+        }
+
+        @Test func `runs at the same time send each dead letter once`() async throws {
+            try await run("letters-together") { cluster in
+                try await cluster.succeed("topic", "create letters --partitions 1")
+                let headers = ["reason=x", "topic=a", "partition=0"]
+                    .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
+                let values = (1...50).map { "\($0)\n" }.joined()
+                try await cluster.succeed("produce", "letters \(headers)", input: values)
+                let tool = try Places.product("martlet-dead-letters")
+                let retry = "'\(tool)' retry letters --all --bootstrap \(cluster.bootstrap)"
+                let line = "seq 4 | xargs -P 4 -I {} \(retry)"
+                let sent = try await runCommand("sh", ["-c", line], in: cluster.directory)
+                #expect(sent.isSuccess, "\(sent.report)")
+                #expect(try await cluster.succeed("consume", "a -e --from 200") == values)
+            }
+        }
+
+        @Test func `only the holder of a lock commits`() async throws {
+            try await run("group-lock") { cluster in
+                let client = ClusterClient(bootstrap: [try #require(Address(cluster.bootstrap))])
+                let locks = ["x", "x", "y"].map { GroupLock($0, inGroup: "g", of: client) }
+                let (offset, place) = (GroupOffset(offset: 1, note: ""), PartitionName("a", 0))
+                #expect(try await locks[0].tryToAcquire())
+                #expect(try await !locks[1].tryToAcquire())
+                #expect(try await locks[2].tryToAcquire())
+                #expect(try await locks[0].commit(offset, for: place))
+                await locks[0].release()
+                #expect(try await locks[1].tryToAcquire())
+                #expect(try await !locks[0].commit(offset, for: place))
+                for lock in locks { await lock.release() }
+                await client.close()
             }
         }
 
