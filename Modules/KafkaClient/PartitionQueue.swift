@@ -27,6 +27,8 @@ final class PartitionQueue {
     private var waiting: Deque<ProduceBatch> = []
     private var failed: [ProduceBatch] = []
     private var inFlight = 0
+    /// The broker that has got the last batch, and so all that are in flight.
+    private var receiver: Address?
     /// How many batches are written, and wait for the report of an earlier one.
     private var followerCount = 0
     private var identity: ProducerIdentity?
@@ -181,6 +183,8 @@ final class PartitionQueue {
         guard !isBusy, !isDraining, !isAbandoned, !waiting.isEmpty else { return }
         if needsIdentity { return fetchIdentity() }
         guard let address = producer.core.leader(of: name) else { return findLeader() }
+        // At a new leader a batch would overtake those that the former one has not answered.
+        guard inFlight == 0 || address == receiver else { return }
         // Followers count: a broker knows a batch again only while it is among its last five.
         while inFlight + followerCount < window, !waiting.isEmpty, !isDraining {
             guard let connection = producer.core.openConnection(to: address) else {
@@ -194,6 +198,7 @@ final class PartitionQueue {
 
     private func send(_ batch: ProduceBatch, over connection: BrokerConnection) {
         inFlight += 1
+        receiver = connection.address
         let timeout = producer.core.options.requestTimeout
         let version = connection.version(of: .produce) ?? 0
         connection.send(

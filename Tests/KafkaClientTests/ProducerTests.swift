@@ -1,10 +1,11 @@
 import Compression
-import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
 import Synchronization
 import Testing
+
+@testable import KafkaClient
 
 @Suite struct ProducerTests {
     /// Options that send every record as a batch of its own.
@@ -103,6 +104,33 @@ import Testing
         #expect(await broker.values("orders") == Self.values)
         await client.close()
         await broker.stop()
+    }
+
+    @Test func `no batch overtakes one that a former leader has not answered`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        let other = try await FakeBroker.start(id: 1, joining: broker)
+        let producer = await Producer(client, options: Self.oneByOne) { _, _ in }
+        try await producer.send([ClusterClientTests.record("a")])
+        await producer.flush()
+        await broker.with { state in
+            state.silentBroker = 0
+            state.leaders[FakeBroker.PartitionKey(topic: "orders", partition: 0)] = 1
+        }
+        for value in ["b", "c"] {
+            try await producer.send([ClusterClientTests.record(value)])
+            let _: ClusterDescription = try await client.once { core, done in
+                core.describe(["orders"], at: other.address, done)
+            }
+        }
+        await client.onLoop { core, done in
+            core.openConnection(to: broker.address)?.fail(.timedOut("it is silent"))
+            done(())
+        }
+        await producer.flush()
+        #expect(await broker.values("orders") == ["a", "b", "c"])
+        await producer.close()
+        await client.close()
+        for one in [broker, other] { await one.stop() }
     }
 
     @Test func `a large record shares its batch with no other`() async throws {
