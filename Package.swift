@@ -361,7 +361,10 @@ let testTargets: [Target] = [
     tests("TLS", ["Certificates", nioEmbedded]),
     tests("RaftLog", counting, exclude: ["golden"]),
     tests("InterBroker", ["Certificates", "LogCapture"]),
-    tests("KafkaClient", ["Certificates", "MirrorVerb", nioEmbedded]),
+    tests(
+        "KafkaClient",
+        ["Certificates", "DeadLettersVerb", "MirrorVerb", "RestoreVerb", nioEmbedded]
+    ),
     tests("Activator", ["LogCapture"]),
     tests("RaftHost", counting + ["RecordBatch", "LogCapture", nioEmbedded]),
     tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS", "TestBuild"]),

@@ -1,5 +1,5 @@
 import KafkaProtocol
-import Model
+public import Model
 import NIOCore
 
 /// Keeps a producer from writing to a new topic that has the name of the one that is meant.
@@ -53,6 +53,14 @@ final class TopicIDCheck {
         // A lasting refusal is left to the answer to the batch.
         guard found.id != id, let error = found.error, error.isRetriable else { return nil }
         return .refused(error, message: nil)
+    }
+}
+
+extension ClusterClient {
+    /// Throws `unknownTopicID` if it is certain that another topic has got the name of this one.
+    public func requireSame(topic: String, id: UniqueID) async throws(KafkaClientError) {
+        let found = try await describe(topics: [topic]).topics.first
+        if found?.replaces(id) == true { throw .replaced(topic) }
     }
 }
 

@@ -1,9 +1,14 @@
+import ArgumentParser
+import Backup
 import KafkaProtocol
 import Model
+import RecordBatch
 import Synchronization
 import Testing
 
+@testable import DeadLettersVerb
 @testable import KafkaClient
+@testable import RestoreVerb
 
 /// A topic that is deleted and created again while it is copied.
 @Suite struct ReplacedTopicTests {
@@ -39,6 +44,60 @@ import Testing
         await #expect(throws: KafkaClientError.replaced("orders")) {
             try await client.read([Self.place: 0..<2], topicIDs: Self.ids) { _ in }
         }
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a restore fails if its topic was replaced`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.topics = [:]
+            state.mischief = { [unowned state] api, number in
+                // This is the last question before the records.
+                if api == .describeConfigs, number == 3 { state.ordersID = Self.newID }
+                return .none
+            }
+        }
+        let topic = BackupManifest.Topic(
+            name: "orders",
+            id: "",
+            replicationFactor: 1,
+            settings: [:],
+            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+        )
+        let folder = BackupFolder("unused")
+        let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
+        await #expect(throws: KafkaClientError.replaced("orders")) {
+            try await run.perform(replicationFactor: nil)
+        }
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a retry of dead letters notes no offset for a new topic`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.create("work")
+        let headers = [
+            Record.Header(name: MartletHeader.deadLetterReason, text: "failed"),
+            Record.Header(name: MartletHeader.deadLetterTopic, text: "work"),
+            Record.Header(name: MartletHeader.deadLetterPartition, text: "0"),
+        ]
+        let producer = await Producer(client) { _, _ in }
+        try await producer.send([
+            OutgoingRecord(partition: Self.place, value: [97], headers: headers, timestamp: 1)
+        ])
+        await producer.flush()
+        await producer.close()
+        await broker.with { state in
+            state.mischief = { [unowned state] api, _ in
+                if api == .produce { (state.ordersID, state.groups) = (Self.newID, [:]) }
+                return .none
+            }
+        }
+        let retry = try Retry.parse(["orders", "--all", "--bootstrap", "\(broker.address)"])
+        await #expect(throws: (any Error).self) { try await retry.perform() }
+        #expect(await broker.values("work") == ["a"])
+        #expect(await broker.with { $0.groups.isEmpty })
         await client.close()
         await broker.stop()
     }

@@ -90,6 +90,7 @@ struct LetterJSON: Encodable {
 
 /// The offsets of one partition in which letters are looked for.
 struct LetterRange {
+    let topicID: UniqueID
     let partition: Int32
     let offsets: Range<Int64>
     /// How far `retry --all` has come.
@@ -110,9 +111,8 @@ struct LetterTopic {
     ///
     /// - Parameter withRetried: whether to begin before what `retry --all` has sent back.
     func ranges(withRetried: Bool) async throws -> [LetterRange] {
-        let names = try await client.describe(topic: name).partitions.map {
-            PartitionName(name, $0.id)
-        }
+        let topic = try await client.describe(topic: name)
+        let names = topic.partitions.map { PartitionName(name, $0.id) }
         let retried = withRetried ? [:] : try await client.offsets(ofGroup: RetriedLetters.group)
         let starts = try await client.everyOffset(of: names, at: .earliest)
         let ends = try await client.everyOffset(of: names, at: .latest)
@@ -121,7 +121,12 @@ struct LetterTopic {
             let reached = RetriedLetters(retried[name])
             let start = max(starts[name] ?? 0, reached.start)
             let offsets = min(start, end)..<end
-            return LetterRange(partition: name.partition, offsets: offsets, retried: reached)
+            return LetterRange(
+                topicID: topic.id,
+                partition: name.partition,
+                offsets: offsets,
+                retried: reached
+            )
         }
     }
 

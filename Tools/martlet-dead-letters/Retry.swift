@@ -153,6 +153,8 @@ struct Retry: ToolCommand {
                 // A topic without letters gets no offsets.
                 guard !rest.isEmpty else { return }
                 while true {
+                    // In a new topic with this name, the offset would hide other letters.
+                    try await source.client.requireSame(topic: topic, id: range.topicID)
                     // Also before the first letter: if nothing can be noted, nothing is sent.
                     let end = rest.first?.place.offset ?? next
                     let reached = range.retried.advanced(to: end, without: leftOut).committed

@@ -66,8 +66,10 @@ final class TopicRestore: Sendable {
             )
         }
         do {
+            let id = try await client.describe(topics: [name]).topics.first?.id ?? .zero
             lifted += try await client.keepTimes(in: name)
-            try await writeRecords(expired: 0..<Self.oldestKept(settings))
+            try await writeRecords(to: id, expired: 0..<Self.oldestKept(settings))
+            try await client.requireSame(topic: name, id: id)
         } catch {
             Terminal.say(
                 "martlet restore: topic '\(name)' is not whole: delete it, and begin again"
@@ -228,9 +230,10 @@ final class TopicRestore: Sendable {
 
     // MARK: Records
 
-    private func writeRecords(expired: Range<Int64>) async throws {
+    private func writeRecords(to id: UniqueID, expired: Range<Int64>) async throws {
         var options = ProducerOptions()
         options.deliveryTimeout = max(client.options.deadline, .seconds(60))
+        options.topicIDs = [name: id]
         let producer = await Producer(client, options: options) { [self] in take($1, of: $0) }
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
