@@ -41,7 +41,7 @@ public struct Heartbeat: Equatable, Sendable {
     }
 }
 
-/// The heartbeats of one tick to one other daemon, of all groups that this one leads.
+/// The heartbeats of one tick to one other daemon, of the resting groups that one shard leads.
 ///
 /// Each heartbeat is whole: whatever was lost before, a round is understood by itself.
 public struct HeartbeatRound: Equatable, Sendable {

@@ -93,7 +93,7 @@ public final class RaftManager {
     var linkWatch = LinkWatch()
     /// What this shard has last heard of it.
     var linkVerdict = LinkWatch.Verdict.sound
-    /// The heartbeats to each daemon that hosts a replica of a group that was ever led here.
+    /// The rounds and answers for each daemon that was ever sent one of them.
     var heartbeats: [PeerHeartbeats] = []
     /// The daemons that have said that their disks are full.
     var fullPeers: Set<Int32> = []
