@@ -62,6 +62,41 @@ import ToolSupport
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror does not end before the records that may have made a gap`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        for value in ["old", "other", "new"] {
+            try await ClusterClientTests.send([value], over: source)
+        }
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+            state.topics["orders"]?[0].batches.removeFirst()
+            let grown = state.topics
+            state.topics["orders"]?[0].batches.removeLast()
+            state.topics["orders"]?[0].nextOffset = 2
+            // The groups are copied when the reading has stopped.
+            state.mischief = { [unowned state] api, _ in
+                if api == .listGroups, state.requests[.fetch] != nil { state.topics = grown }
+                return .none
+            }
+        }
+        let (all, lines) = (TopicChoice([]), Lines())
+        var loop = try await MirrorLoop(
+            from: source,
+            to: target,
+            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
+            groupSource: source,
+            endsWhenCopied: true
+        )
+        loop.say = { line in lines.all.withLock { $0.append(line) } }
+        try await loop.run()
+        #expect(await here.values("orders") == ["other", "new"])
+        #expect(lines.count("warning") == 0)
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a failure that has passed does not count against the next one`() async throws {
         try await withMirror { there, _, lines in
             for failures in 1...3 {

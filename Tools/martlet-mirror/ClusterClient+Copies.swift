@@ -14,6 +14,18 @@ extension ClusterClient {
         }
         return tails.withLock { $0 }
     }
+
+    /// The compacted topics with partitions in which the copying has met gaps, and that have grown.
+    func topicsGrownBehindGaps(_ progress: [PartitionName: CopyProgress]) async -> [String] {
+        let thinned = progress.filter(\.value.hasMetGap)
+        let ends = await lastStableOffsets(of: Array(thinned.keys))
+        // One that does not answer may have grown.
+        let grown = thinned.filter { name, copied in (ends[name] ?? .max) > copied.source }
+        let names = Set(grown.keys.map(\.topic)).sorted()
+        guard !names.isEmpty else { return [] }
+        let policies = try? await values(of: "cleanup.policy", ofTopics: names)
+        return names.filter { policies?[$0]?.contains("compact") != false }
+    }
 }
 
 extension KafkaClientError {

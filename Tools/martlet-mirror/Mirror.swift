@@ -53,8 +53,9 @@ struct Mirror: ToolCommand {
             the status is then 1. A partition that gets no leader within --timeout is left out \
             until it has one; with --exit it ends the mirror.
 
-            With --exit, the copy of a compacted topic may lack keys that got a new value during \
-            the run. The mirror warns of that, with status 0; the next run copies them.
+            Compaction may remove a value whose key gets a new one during the run. So with --exit, \
+            a mirror that finds gaps in a compacted topic also copies what has come meanwhile, up \
+            to three times. If there are still gaps, it warns, with status 0.
             """
     )
 

@@ -36,6 +36,8 @@ struct MirrorLoop {
     private var failedAt: [PartitionName: Int64] = [:]
     private var tombstones = MissedTombstones()
     private var copiedRecords = 0
+    /// How often compaction has put off the end.
+    private var extraPasses = 0
     /// The last time of which all records are copied, or when the mirror began.
     private var lastEnd = ContinuousClock.now
     /// Whether that was said, and has not changed for long.
@@ -165,8 +167,12 @@ struct MirrorLoop {
 
     /// Copies until there is something else to copy, or everything is copied: then true.
     private mutating func copy(_ found: inout MirroredTopics.Found) async throws -> Bool {
-        let ends = try await source.everyOffset(of: found.partitions, at: .latest)
+        var ends = try await source.everyOffset(of: found.partitions, at: .latest)
         let session = try await prepare(found)
+        // Transactions that began during the run are not waited for: they have replaced nothing.
+        if extraPasses > 0 {
+            ends.merge(await source.lastStableOffsets(of: found.partitions)) { $1 }
+        }
         groups?.topicIDs = found.targetIDs
         do {
             // Noted before anything is written: what is behind it here was written by the mirror.
@@ -182,7 +188,7 @@ struct MirrorLoop {
             if session.hasLostRecords { next = next ?? found }
             if next == nil {
                 try await groups?.copy(session.progress, looksForGap: true)
-                await warnOfReplacedKeys(session.progress)
+                next = try await extraPass(after: session.progress, found)
             }
             copiedRecords += session.recordCount
             await session.close()
@@ -205,18 +211,34 @@ struct MirrorLoop {
         }
     }
 
+    private static let extraPassesMax = 3
+
+    /// What to copy once more, so that no key is missing; nil if the mirror ends.
+    ///
+    /// It takes all topics that are left: a compacted one may say how far a program is in others.
+    private mutating func extraPass(
+        after progress: [PartitionName: CopyProgress],
+        _ found: MirroredTopics.Found
+    ) async throws -> MirroredTopics.Found? {
+        if extraPasses < Self.extraPassesMax {
+            guard await !source.topicsGrownBehindGaps(progress).isEmpty else { return nil }
+            let present = try await source.describe(topics: nil).topics
+            let same = Set(present.filter { found.sourceIDs[$0.name] == $0.id }.map(\.name))
+            var left = found
+            left.partitions.removeAll { !same.contains($0.topic) }
+            await warnOfReplacedKeys(progress.filter { !same.contains($0.key.topic) })
+            extraPasses += 1
+            return left.partitions.isEmpty ? nil : left
+        }
+        await warnOfReplacedKeys(progress)
+        return nil
+    }
+
     /// Names compacted topics in which a key's old value may be gone, and its new one not copied.
     ///
     /// Only the last session counts: it has copied all that replaced the gaps of earlier ones.
     func warnOfReplacedKeys(_ progress: [PartitionName: CopyProgress]) async {
-        let thinned = progress.filter(\.value.hasMetGap)
-        guard !thinned.isEmpty else { return }
-        let ends = try? await source.offsets(of: Array(thinned.keys), at: .latest)
-        let grown = thinned.filter { name, copied in (ends?[name] ?? .max) > copied.source }
-        let names = Set(grown.keys.map(\.topic)).sorted()
-        guard !names.isEmpty else { return }
-        let policies = try? await source.values(of: "cleanup.policy", ofTopics: names)
-        for topic in names where policies?[topic]?.contains("compact") != false {
+        for topic in await source.topicsGrownBehindGaps(progress) {
             say(
                 """
                 martlet mirror: warning: '\(topic)' may have been compacted there during this run, \
