@@ -62,6 +62,42 @@ public struct BatchCopy: Sendable {
         )
     }
 
+    /// One of the batches into which a fetched one is copied.
+    public struct Part: Sendable {
+        /// What is written.
+        public let copy: BatchCopy
+        /// The offset from which the source goes on behind it.
+        public let next: Int64
+    }
+
+    /// Copies as ``init(_:from:)`` does, but into several batches if one would be too large.
+    ///
+    /// Compaction can make a batch larger than its topic takes, and so can packing it anew. If a
+    /// single record is too large, nothing is divided: the broker has the last word.
+    public static func parts(
+        of batch: FetchedBatch,
+        from offset: Int64 = 0,
+        bytesMax: Int
+    ) throws(KafkaClientError) -> [Part] {
+        guard let whole = try BatchCopy(batch, from: offset) else { return [] }
+        guard whole.size > bytesMax, whole.recordCount > 1,
+            let codec = CompressionCodec(rawValue: batch.header.attributes.codec)
+        else { return [Part(copy: whole, next: batch.next)] }
+        let records = try batch.records().filter { $0.offset >= offset }
+        var parts: [Part] = []
+        // The next one is the last.
+        var waiting = [records[...]]
+        while let some = waiting.popLast(), let part = try pack(Array(some), codec, batch) {
+            if part.size <= bytesMax {
+                parts.append(Part(copy: part, next: waiting.last?.first?.offset ?? batch.next))
+                continue
+            }
+            guard some.count > 1 else { return [Part(copy: whole, next: batch.next)] }
+            waiting += [some.dropFirst(some.count / 2), some.prefix(some.count / 2)]
+        }
+        return parts
+    }
+
     private init(bytes: [UInt8], recordCount: Int, offsets: [Range<Int64>]) {
         self.bytes = bytes
         self.recordCount = recordCount

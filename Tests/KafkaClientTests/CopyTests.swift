@@ -86,6 +86,19 @@ import ToolSupport
         #expect(header.attributes.codec == CompressionCodec.gzip.rawValue)
     }
 
+    @Test func `a batch that is too large is divided if each record fits`() throws {
+        let bytes = try Self.batch(["a", "b", "c", "d", "e", "f"], at: 7)
+        let fetched = try FetchedBatch(bytes, of: Self.place, from: 0)
+        let limit = try Self.batch(["a", "b"], at: 0).count
+        let parts = try BatchCopy.parts(of: fetched, from: 8, bytesMax: limit)
+        #expect(try parts.map { try Self.values($0.copy) } == [["b", "c"], ["d"], ["e", "f"]])
+        #expect(parts.map { $0.next } == [10, 11, 13])
+        for limit in [1, bytes.count] {
+            let whole = try BatchCopy.parts(of: fetched, bytesMax: limit)
+            #expect(whole.map { $0.copy.recordCount } == [6])
+        }
+    }
+
     @Test func `a batch whose lz4 blocks depend on each other is packed anew`() throws {
         let sound = try Self.batch(["a", "b"], at: 7, codec: .lz4)
         let header = try #require(RecordBatchHeader(sound))

@@ -20,14 +20,15 @@ final class CopySession: Sendable {
     /// Prepares everything; `starts` says from where each partition goes on, and `tails` what must
     /// be compared first.
     ///
-    /// `ids` are those of the topics here.
+    /// `ids` are those of the topics here, and `limits` their `max.message.bytes`.
     init(
         to target: ClusterClient,
         _ starts: [PartitionName: CopyStart],
         tails: [PartitionName: CopiedTail],
-        ids: [String: UniqueID] = [:]
+        ids: [String: UniqueID] = [:],
+        limits: [String: Int] = [:]
     ) async {
-        let copying = Copying(starts, tails)
+        let copying = Copying(starts, tails, limits)
         var options = ProducerOptions()
         options.topicIDs = ids
         // The copying holds back the source itself.
@@ -113,8 +114,14 @@ private final class Copying: Sendable {
     private static let bytesInFlightMax = 64 << 20
 
     private let state: Mutex<State>
+    private let limits: [String: Int]
 
-    init(_ starts: [PartitionName: CopyStart], _ tails: [PartitionName: CopiedTail]) {
+    init(
+        _ starts: [PartitionName: CopyStart],
+        _ tails: [PartitionName: CopiedTail],
+        _ limits: [String: Int]
+    ) {
+        self.limits = limits
         var state = State()
         for (name, start) in starts {
             let tail = tails[name] ?? CopiedTail()
@@ -165,10 +172,11 @@ private final class Copying: Sendable {
         switch event {
         case .batch(let batch):
             do throws(KafkaClientError) {
-                guard let copy = try copy(batch) else { return }
-                producer.onLoop {
-                    // A producer that was closed has reported why.
-                    _ = $0.append(copy, to: batch.partition, tag: UInt64(copy.size))
+                for copy in try copies(batch) {
+                    producer.onLoop {
+                        // A producer that was closed has reported why.
+                        _ = $0.append(copy, to: batch.partition, tag: UInt64(copy.size))
+                    }
                 }
             } catch {
                 fail(batch.partition, error)
@@ -184,30 +192,31 @@ private final class Copying: Sendable {
         }
     }
 
-    /// What of a batch must be written; nil for nothing.
-    private func copy(_ batch: FetchedBatch) throws(KafkaClientError) -> BatchCopy? {
+    /// What of a batch must be written.
+    private func copies(_ batch: FetchedBatch) throws(KafkaClientError) -> [BatchCopy] {
         try state.withLock { state throws(KafkaClientError) in
             // Taken out, so that it is changed where it lies.
             guard state.failure == nil,
                 var partition = state.partitions.removeValue(forKey: batch.partition)
-            else { return nil }
+            else { return [] }
             defer { state.partitions[batch.partition] = partition }
             partition.sourceEnd = batch.highWatermark
             partition.progress.epoch = partition.progress.epoch.map { max($0, batch.epoch) }
             partition.progress.read(batch, now: Terminal.wallClockMilliseconds)
             let from = try Self.passOver(&partition, batch)
-            guard let copy = try BatchCopy(batch, from: from) else {
-                partition.progress.skip(to: batch.next)
-                return nil
+            let limit = limits[batch.partition.topic] ?? MessageSize.bytesMax
+            let parts = try BatchCopy.parts(of: batch, from: from, bytesMax: limit)
+            if parts.isEmpty { partition.progress.skip(to: batch.next) }
+            for part in parts {
+                partition.progress.send(part.copy, next: part.next)
+                state.recordCount += part.copy.recordCount
+                state.bytesInFlight += part.copy.size
             }
-            partition.progress.send(copy, next: batch.next)
-            state.recordCount += copy.recordCount
-            state.bytesInFlight += copy.size
             if state.bytesInFlight > Self.bytesInFlightMax, !state.isPaused {
                 state.isPaused = true
                 state.consumer?.pause(true)
             }
-            return copy
+            return parts.map { $0.copy }
         }
     }
 

@@ -268,7 +268,10 @@ struct MirrorLoop {
             )
         }
         let tails = try await target.tails(plan)
-        return await CopySession(to: target, plan, tails: tails, ids: found.targetIDs)
+        let ids = found.targetIDs
+        let sizes = try? await target.values(of: "max.message.bytes", ofTopics: Array(ids.keys))
+        let limits = (sizes ?? [:]).compactMapValues { Int($0) }
+        return await CopySession(to: target, plan, tails: tails, ids: ids, limits: limits)
     }
 
     private static let doubtsMax = 3

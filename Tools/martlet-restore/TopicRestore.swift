@@ -272,15 +272,17 @@ final class TopicRestore: Sendable {
             while let bytes = try reader.nextBatch() {
                 // The first batch may begin with records that were deleted already.
                 let batch = try FetchedBatch(bytes, of: place, from: file.first)
-                guard let copy = try BatchCopy(batch) else { continue }
-                state.withLock {
-                    $0.progress[place]?.send(copy, next: batch.next)
-                    $0.recordCount += copy.recordCount
-                    if expired.contains(batch.header.maxTimestamp) {
-                        $0.expiredCount += copy.recordCount
+                for part in try BatchCopy.parts(of: batch, bytesMax: MessageSize.bytesMax) {
+                    let copy = part.copy
+                    state.withLock {
+                        $0.progress[place]?.send(copy, next: part.next)
+                        $0.recordCount += copy.recordCount
+                        if expired.contains(batch.header.maxTimestamp) {
+                            $0.expiredCount += copy.recordCount
+                        }
                     }
+                    try await producer.send(copy, to: place)
                 }
-                try await producer.send(copy, to: place)
             }
         }
     }
