@@ -416,7 +416,7 @@ let slowTests: [Target] = [
         [
             "Backup", "BackupVerb", "Certificates", "ClusterHarness", "ConsumeVerb",
             "DeadLettersVerb", "Disk", "GroupVerb", "KafkaClient", "MirrorVerb", "Model",
-            "RecordBatch", "ToolSupport",
+            "RecordBatch", "RestoreVerb", "ToolSupport",
         ],
         exclude: ["README.md", "scripts"] + (isPlainCheck ? ["Daemons", "Verbs"] : [])
     ),

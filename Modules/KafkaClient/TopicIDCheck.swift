@@ -66,7 +66,7 @@ extension ClusterClient {
 
 extension TopicDescription {
     /// Whether this is certainly another topic than the one with that id.
-    func replaces(_ other: UniqueID?) -> Bool {
+    public func replaces(_ other: UniqueID?) -> Bool {
         guard let other else { return false }
         return id != other && id != .zero && other != .zero
     }
@@ -74,7 +74,7 @@ extension TopicDescription {
 
 extension KafkaClientError {
     /// Says that another topic has the name now.
-    static func replaced(_ topic: String) -> KafkaClientError {
+    public static func replaced(_ topic: String) -> KafkaClientError {
         .refused(.unknownTopicID, message: "topic '\(topic)' was deleted and created again")
     }
 }

@@ -15,6 +15,8 @@ final class TopicRestore: Sendable {
         /// How many records are older than the topic's `retention.ms`.
         var expiredCount = 0
         var isWhole = true
+        /// The id of the topic that was created; `zero` if no broker has told it.
+        var id = UniqueID.zero
     }
 
     private typealias Setting = (name: String, value: String)
@@ -68,8 +70,11 @@ final class TopicRestore: Sendable {
         do {
             let id = try await client.describe(topics: [name]).topics.first?.id ?? .zero
             lifted += try await client.keepTimes(in: name)
-            try await writeRecords(to: id, expired: 0..<Self.oldestKept(settings))
-            try await client.requireSame(topic: name, id: id)
+            try await writeRecords(expired: 0..<Self.oldestKept(settings))
+            try await refuseReplacement()
+        } catch KafkaClientError.refused(.unknownTopicID, let message?) {
+            // No advice to delete it: the topic of this name is somebody else's.
+            throw ToolFailure(.refused, "the restore has stopped: \(message)")
         } catch {
             Terminal.say(
                 "martlet restore: topic '\(name)' is not whole: delete it, and begin again"
@@ -180,10 +185,25 @@ final class TopicRestore: Sendable {
 
     private func adopt(_ settings: [String: String], isWritten: Bool) async throws {
         guard let created = try await client.describe(created: [name]).first else { return }
+        try requireOwn(created)
         let refused = try await client.adopt(settings, for: created, isWritten: isWritten) {
             Terminal.say("martlet restore: '\(name)' is without \($0)")
         }
         if !refused.isEmpty { state.withLock { $0.isWhole = false } }
+    }
+
+    /// Keeps settings and offsets of groups away from another topic that has the name now.
+    private func refuseReplacement() async throws {
+        for present in try await client.describe(topics: [name]).topics { try requireOwn(present) }
+    }
+
+    /// Notes the first id that is told, and throws at any other.
+    private func requireOwn(_ present: TopicDescription) throws {
+        let id = state.withLock { state in
+            if state.id == .zero { state.id = present.id }
+            return state.id
+        }
+        if present.replaces(id) { throw KafkaClientError.replaced(name) }
     }
 
     // MARK: Settings that would refuse records
@@ -230,8 +250,10 @@ final class TopicRestore: Sendable {
 
     // MARK: Records
 
-    private func writeRecords(to id: UniqueID, expired: Range<Int64>) async throws {
+    /// Writes all records to the topic that was created, and to no later one of its name.
+    func writeRecords(expired: Range<Int64>) async throws {
         var options = ProducerOptions()
+        options.topicIDs[name] = state.withLock { $0.id }
         options.deliveryTimeout = max(client.options.deadline, .seconds(60))
         options.topicIDs = [name: id]
         let producer = await Producer(client, options: options) { [self] in take($1, of: $0) }
