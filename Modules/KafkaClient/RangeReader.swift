@@ -121,6 +121,9 @@ private final class RangeReading: Sendable {
                 return fail(KafkaClientError.refused(.corruptMessage, message: message))
             }
             leaveOut([partition])
+        case .failed(let partition, .refused(.offsetOutOfRange, nil)):
+            let message = "records of \(partition) were deleted before they were read"
+            take(.failed(partition, .refused(.offsetOutOfRange, message: message)))
         case .failed(let partition, let error):
             if state.withLock({ $0.ends[partition] != nil }) { fail(error) }
         case .end(let partition, let offset):

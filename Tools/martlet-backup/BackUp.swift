@@ -56,13 +56,18 @@ struct BackUp: ToolCommand {
             defer { lock.release() }
             try await cluster.withClient("martlet-backup") { client in
                 let run = try BackupRun(client, folder)
-                try await run.prepare(topics)
-                await run.tellOfNotCopied()
-                await run.tellOfMissedTombstones()
-                try await run.copyRecords()
-                try run.requireAllPartitions()
-                try await run.followCompaction()
-                try run.copyCommits()
+                do {
+                    try await run.prepare(topics)
+                    await run.tellOfNotCopied()
+                    await run.tellOfMissedTombstones()
+                    try await run.copyRecords()
+                    try run.requireAllPartitions()
+                    try await run.followCompaction()
+                    try run.copyCommits()
+                } catch let error as KafkaClientError {
+                    if let deletion = await run.deletion(behind: error) { throw deletion }
+                    throw error
+                }
                 run.showResult()
             }
         } catch let error as BackupError {

@@ -17,6 +17,8 @@ final class BackupRun: Sendable {
         var topics: Set<String> = []
         /// The ids that they had when this run began.
         var ids: [String: UniqueID] = [:]
+        /// The topics of the last pass, also if it has failed before it copied anything.
+        var wanted: [TopicDescription] = []
         /// What groups had committed when the last pass began.
         var commits: Result<GroupCommits, KafkaClientError> = .success(GroupCommits())
         /// How many partitions this run leaves out, as a whole or from damaged records on.
@@ -69,6 +71,7 @@ final class BackupRun: Sendable {
             )
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
+        state.withLock { $0.wanted = topics }
         let copies = await client.replicationFactors(of: topics)
         let all = topics.flatMap { topic in
             topic.partitions.map { PartitionName(topic.name, $0.id) }

@@ -3,7 +3,9 @@ import ClusterHarness
 import KafkaClient
 import Model
 import Testing
+import ToolSupport
 
+@testable import BackupVerb
 @testable import RestoreVerb
 
 extension ClusterTests {
@@ -22,6 +24,9 @@ extension ClusterTests {
                 let saved = try #require(try folder.manifest().topics.first)
                 let restore = TopicRestore(saved, commits: [], as: "r", from: folder, to: client)
                 try await restore.perform(replicationFactor: nil)
+                let backup = try BackupRun(client, folder)
+                try await backup.prepare(["t", "r"])
+                #expect(await backup.deletion(behind: .timedOut("a fetch")) == nil)
                 let id = try await client.describe(topics: ["r"]).topics.first?.id
                 try await cluster.succeed("topic", "delete r --yes")
                 try await cluster.succeed("topic", "create r --partitions 1")
@@ -32,6 +37,8 @@ extension ClusterTests {
                     try await restore.writeRecords(expired: 0..<0)
                 }
                 #expect(try await cluster.succeed("consume", "r -e") == "")
+                let failure = await backup.deletion(behind: .timedOut("a fetch"))
+                #expect(failure?.message.hasPrefix("topic 'r' was deleted") == true)
                 await client.close()
             }
         }
