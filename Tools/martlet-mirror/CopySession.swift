@@ -181,6 +181,9 @@ private final class Copying: Sendable {
             } catch {
                 fail(batch.partition, error)
             }
+        case .failed(let partition, .refused(.offsetOutOfRange, nil)):
+            let message = "records of \(partition) were deleted there before they were read"
+            fail(partition, .refused(.offsetOutOfRange, message: message))
         case .failed(let partition, let error): fail(partition, error)
         case .end(let partition, let offset):
             // Compaction may have left nothing before the end.
