@@ -13,6 +13,10 @@ extension FakeConnection {
         switch api {
         case .findCoordinator:
             return find(try FindCoordinatorRequest(reading: &reader, version: version), version)
+        case .consumerGroupHeartbeat:
+            var response = ConsumerGroupHeartbeatResponse()
+            (response.memberEpoch, response.heartbeatIntervalMs) = (1, 5_000)
+            return response
         case .offsetCommit:
             return commit(try OffsetCommitRequest(reading: &reader, version: version))
         case .offsetFetch:

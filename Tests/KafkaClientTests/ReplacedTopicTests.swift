@@ -5,6 +5,7 @@ import Model
 import RecordBatch
 import Synchronization
 import Testing
+import ToolSupport
 
 @testable import DeadLettersVerb
 @testable import KafkaClient
@@ -67,9 +68,10 @@ import Testing
         )
         let folder = BackupFolder("unused")
         let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
-        await #expect(throws: KafkaClientError.replaced("orders")) {
+        let failure = await #expect(throws: ToolFailure.self) {
             try await run.perform(replicationFactor: nil)
         }
+        #expect(failure?.message.hasSuffix("deleted and created again") == true)
         await client.close()
         await broker.stop()
     }

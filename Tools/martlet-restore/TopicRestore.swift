@@ -68,10 +68,10 @@ final class TopicRestore: Sendable {
             )
         }
         do {
-            let id = try await client.describe(topics: [name]).topics.first?.id ?? .zero
             lifted += try await client.keepTimes(in: name)
             try await writeRecords(expired: 0..<Self.oldestKept(settings))
-            try await refuseReplacement()
+            // Settings and offsets of groups must not go to another topic with this name.
+            try await client.requireSame(topic: name, id: state.withLock { $0.id })
         } catch KafkaClientError.refused(.unknownTopicID, let message?) {
             // No advice to delete it: the topic of this name is somebody else's.
             throw ToolFailure(.refused, "the restore has stopped: \(message)")
@@ -192,11 +192,6 @@ final class TopicRestore: Sendable {
         if !refused.isEmpty { state.withLock { $0.isWhole = false } }
     }
 
-    /// Keeps settings and offsets of groups away from another topic that has the name now.
-    private func refuseReplacement() async throws {
-        for present in try await client.describe(topics: [name]).topics { try requireOwn(present) }
-    }
-
     /// Notes the first id that is told, and throws at any other.
     private func requireOwn(_ present: TopicDescription) throws {
         let id = state.withLock { state in
@@ -255,7 +250,6 @@ final class TopicRestore: Sendable {
         var options = ProducerOptions()
         options.topicIDs[name] = state.withLock { $0.id }
         options.deliveryTimeout = max(client.options.deadline, .seconds(60))
-        options.topicIDs = [name: id]
         let producer = await Producer(client, options: options) { [self] in take($1, of: $0) }
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
