@@ -43,7 +43,9 @@ final class ClientCore {
     var refreshWaiters: [Completion<Void>] = []
     var isRefreshing = false
     /// The kinds of calls that have got no answer, and may have had their effect all the same.
-    private(set) var unanswered: Set<ApiKey> = []
+    var unanswered: Set<ApiKey> = []
+    /// Whether a broker has answered a change with a timeout; the controllers may have made it.
+    var hasChangeTimedOut = false
 
     init(loop: any EventLoop, bootstrap: [Address], options: ClientOptions) {
         self.loop = loop

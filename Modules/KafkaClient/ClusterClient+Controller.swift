@@ -11,18 +11,22 @@ struct ControllerAnswer<Response: KafkaMessage> {
 
 extension ClusterClient {
     /// Asks the controller; tries again where all that is wrong is who the controller is.
+    ///
+    /// - Parameter changes: false if the request only asks.
     func atController<Request: KafkaMessage, Response: KafkaMessage>(
         _ api: ApiKey,
         _ request: Request,
+        changes: Bool = true,
         codes: @escaping @Sendable (Response) -> [Int16]
     ) async throws(KafkaClientError) -> Response {
-        try await askController(api, request, codes: codes).response
+        try await askController(api, request, changes: changes, codes: codes).response
     }
 
     /// Like `atController`, for requests that fail when they are carried out a second time.
     func askController<Request: KafkaMessage, Response: KafkaMessage>(
         _ api: ApiKey,
         _ request: Request,
+        changes: Bool = true,
         codes: @escaping @Sendable (Response) -> [Int16]
     ) async throws(KafkaClientError) -> ControllerAnswer<Response> {
         _ = try? await once { core, done in core.describe([], done) }
@@ -41,6 +45,8 @@ extension ClusterClient {
                                 guard codes(response).contains(wrong) else {
                                     return .success(response)
                                 }
+                                // The next leader may commit what this one had begun.
+                                core.unanswered.insert(api)
                                 return .failure(.refused(.notController, message: nil))
                             }
                         )
@@ -48,6 +54,7 @@ extension ClusterClient {
                 }
             }
         }
+        if changes { await noteChange(codes: codes(response)) }
         return ControllerAnswer(response: response, isRepeated: tries.withLock { $0 } > 1)
     }
 }

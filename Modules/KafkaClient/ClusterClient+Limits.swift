@@ -158,7 +158,8 @@ extension ClusterClient {
         request.validateOnly = validateOnly
         let response: AlterClientQuotasResponse = try await atController(
             .alterClientQuotas,
-            request
+            request,
+            changes: !validateOnly
         ) { $0.entries.map(\.errorCode) }
         let result = response.entries.first ?? AlterClientQuotasResponse.EntryData()
         if let error = KafkaClientError(code: result.errorCode, message: result.errorMessage) {

@@ -49,7 +49,8 @@ extension ClusterClient {
     public func reassignments() async throws(KafkaClientError) -> [ReassignmentDescription] {
         let response: ListPartitionReassignmentsResponse = try await atController(
             .listPartitionReassignments,
-            ListPartitionReassignmentsRequest()
+            ListPartitionReassignmentsRequest(),
+            changes: false
         ) { [$0.errorCode] }
         if let error = KafkaClientError(code: response.errorCode, message: response.errorMessage) {
             throw error

@@ -112,6 +112,8 @@ extension ClusterClient {
         let response: ElectLeadersResponse = try await askBroker(.electLeaders, request) {
             ($0.errorCode, nil)
         }
+        let results = response.replicaElectionResults.flatMap(\.partitionResult)
+        await noteChange(codes: results.map(\.errorCode))
         return response.replicaElectionResults.flatMap { topic in
             topic.partitionResult.compactMap { result in
                 KafkaClientError(code: result.errorCode, message: result.errorMessage).map {

@@ -52,6 +52,7 @@ extension ClusterClient {
         let answer: ControllerAnswer<CreateTopicsResponse> = try await askController(
             .createTopics,
             request,
+            changes: !validateOnly,
             codes: { $0.topics.map(\.errorCode) }
         )
         let own = answer.isRepeated && !validateOnly ? missing : []
@@ -151,7 +152,8 @@ extension ClusterClient {
         }
         let response: IncrementalAlterConfigsResponse = try await atController(
             .incrementalAlterConfigs,
-            request
+            request,
+            changes: !validateOnly
         ) { $0.responses.map(\.errorCode) }
         return response.responses.map {
             TopicOutcome(
@@ -185,6 +187,7 @@ extension ClusterClient {
         let answer: ControllerAnswer<CreatePartitionsResponse> = try await askController(
             .createPartitions,
             request,
+            changes: !validateOnly,
             codes: { $0.results.map(\.errorCode) }
         )
         var response = answer.response
@@ -223,9 +226,11 @@ extension ClusterClient {
         request.timeoutMs = Int32(clamping: options.requestTimeout.nanoseconds / 1_500_000)
         request.validateOnly = true
         request.topics = [.init(NewTopic(name: name, partitions: 1, replicationFactor: 1))]
-        let response: CreateTopicsResponse = try await atController(.createTopics, request) {
-            $0.topics.map(\.errorCode)
-        }
+        let response: CreateTopicsResponse = try await atController(
+            .createTopics,
+            request,
+            changes: false
+        ) { $0.topics.map(\.errorCode) }
         var values: [String: String] = [:]
         for config in response.topics.first?.configs ?? [] { values[config.name] = config.value }
         return values

@@ -45,6 +45,24 @@ public final class ClusterClient: Sendable {
         return await onLoop { core, done in done(!core.unanswered.isDisjoint(with: removals)) }
     }
 
+    /// Whether a change may have been made although its outcome was an error.
+    ///
+    /// An election counts if any try had no answer: it is refused when it is repeated.
+    public func mayHaveChangedUnseen() async -> Bool {
+        await onLoop { core, done in
+            done(core.hasChangeTimedOut || core.unanswered.contains(.electLeaders))
+        }
+    }
+
+    /// Remembers a timeout among the error codes with which a change was answered.
+    func noteChange(codes: [Int16]) async {
+        guard codes.contains(KafkaError.requestTimedOut.rawValue) else { return }
+        await onLoop { core, done in
+            core.hasChangeTimedOut = true
+            done(())
+        }
+    }
+
     /// Whether an error says that a broker cannot be reached, while another one is connected.
     public func isAboutOneBroker(_ error: KafkaClientError) async -> Bool {
         guard case .unreachable(let addresses, _) = error else { return false }

@@ -36,6 +36,11 @@ extension FakeConnection {
                 return group
             }
             return response
+        case .deleteAcls:
+            var response = DeleteAclsResponse()
+            response.filterResults = [.init()]
+            response.filterResults[0].errorCode = refusal.rawValue
+            return response
         case .alterUserScramCredentials:
             var response = AlterUserScramCredentialsResponse()
             response.results = [AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult()]

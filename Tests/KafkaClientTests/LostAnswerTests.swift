@@ -32,6 +32,37 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a change that times out is remembered, but no trial or refusal`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with {
+            $0.mischief = { api, count in
+                guard api == .createTopics else { return .none }
+                return .refuse(count == 1 ? .invalidConfig : .requestTimedOut)
+            }
+        }
+        let topics = [NewTopic(name: "new", partitions: 1, replicationFactor: 1)]
+        _ = try await client.create(topics: topics)
+        _ = try await client.create(topics: topics, validateOnly: true)
+        #expect(await client.mayHaveChangedUnseen() == false)
+        _ = try await client.create(topics: topics)
+        #expect(await client.mayHaveChangedUnseen())
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a removal that a former leader had begun is remembered`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with {
+            $0.mischief = { api, count in
+                api == .deleteAcls && count == 1 ? .refuse(.notController) : .none
+            }
+        }
+        _ = try await client.removeRules([])
+        #expect(await client.mayHaveRemovedUnseen())
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a user that an earlier try has deleted counts as deleted`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with {

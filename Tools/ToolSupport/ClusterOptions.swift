@@ -161,6 +161,11 @@ public struct ClusterOptions: ParsableArguments {
                 "martlet: warning: an answer was lost, so this command may have done more than "
                     + "it says"
             )
+        } else if case .failure = result, await client.mayHaveChangedUnseen() {
+            Terminal.say(
+                "martlet: warning: a change was not confirmed, but may be made all the same: "
+                    + "look before you go on"
+            )
         }
         await client.close()
         if case .failure = result, let failure = contact.failure { throw failure }

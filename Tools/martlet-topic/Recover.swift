@@ -192,12 +192,25 @@ struct Recover: ToolCommand {
         let own = ClusterClient(bootstrap: bootstrap, options: options)
         do {
             let failures = try await own.recover([partition])
+            if !failures.isEmpty { await warnIfUnsure(of: partition, own) }
             await own.close()
             return failures.first?.error
         } catch {
+            await warnIfUnsure(of: partition, own)
             await own.close()
             throw error
         }
+    }
+
+    /// Warns if an order that has failed may have been carried out: no group is set back then.
+    private static func warnIfUnsure(of partition: PartitionName, _ client: ClusterClient) async {
+        guard await client.mayHaveChangedUnseen() else { return }
+        Terminal.say(
+            """
+            martlet topic: warning: \(partition) may be recovered all the same, and its groups may \
+            skip new records. Stop the producers, wait ten seconds, and run the command again.
+            """
+        )
     }
 
     /// Works on several partitions at a time; gives the results in their order.
