@@ -434,8 +434,8 @@ extension RaftManager: RaftMessageSink {
         return false
     }
 
-    /// Nothing to do: leaders on that peer send messages by themselves.
-    public func peerConnected(_ owner: Int32) {}
+    /// Only takes note: leaders on that peer send messages by themselves.
+    public func peerConnected(_ owner: Int32) { lostPeers.remove(owner) }
 
     /// Lets the groups that the lost daemon led look for a new leader soon.
     ///
@@ -445,6 +445,7 @@ extension RaftManager: RaftMessageSink {
     public func peerDisconnected(_ owner: Int32) {
         eventLoop.preconditionInEventLoop()
         fullPeers.remove(owner)
+        lostPeers.insert(owner)
         for replica in table.replicas where replica.core.leader != .none {
             guard replica.core.leader.owner == owner, !replica.leadership.isLeader else { continue }
             replica.node.forgetLeader()

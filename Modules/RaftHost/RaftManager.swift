@@ -97,6 +97,8 @@ public final class RaftManager {
     var heartbeats: [PeerHeartbeats] = []
     /// The daemons that have said that their disks are full.
     var fullPeers: Set<Int32> = []
+    /// The daemons whose streams have ended, and that have opened no new one.
+    public internal(set) var lostPeers: Set<Int32> = []
     /// The number of the next round of heartbeats.
     var nextRound: UInt64
 

@@ -1,5 +1,6 @@
 import Metadata
 import Model
+import RaftHost
 
 /// The brokers as the clients of one listener are told of them.
 ///
@@ -35,10 +36,16 @@ struct BrokersAtListener {
     }
 
     /// The broker that clients send controller requests to: any can, so the first that lives.
-    var controllerID: BrokerID? {
-        metadata.cluster.brokers.first {
+    ///
+    /// The controllers take seconds to miss a broker, but librdkafka asks at once, and keeps the
+    /// answer for minutes. So one whose stream has ended is passed over, unless `broker` itself
+    /// may be cut off.
+    func controllerID(seenBy broker: Broker) -> BrokerID? {
+        let online = metadata.cluster.brokers.filter {
             $0.isOnline && $0.clientAddress(at: listener) != nil
-        }?.id
+        }
+        let lost = broker.controllers?.standing == .led ? broker.manager.lostPeers : []
+        return (online.first { !lost.contains($0.id.rawValue) } ?? online.first)?.id
     }
 
     /// Where clients reach a broker; nil if they cannot.

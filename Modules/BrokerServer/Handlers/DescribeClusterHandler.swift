@@ -29,7 +29,7 @@ enum DescribeClusterHandler {
             return request.answer { response.write(to: &$0, version: request.version) }
         }
         response.clusterId = broker.clusterID?.description ?? ""
-        response.controllerId = known.controllerID?.rawValue ?? -1
+        response.controllerId = known.controllerID(seenBy: broker)?.rawValue ?? -1
         // Kafka calls a broker fenced that is known and not heard.
         let brokers = body.includeFencedBrokers ? known.all : known.reachable
         response.brokers = brokers.map { info, address in

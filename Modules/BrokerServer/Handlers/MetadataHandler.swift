@@ -199,7 +199,7 @@ enum MetadataHandler {
             return answer
         }
         response.clusterId = broker.clusterID?.description
-        response.controllerId = brokers.controllerID?.rawValue ?? -1
+        response.controllerId = brokers.controllerID(seenBy: broker)?.rawValue ?? -1
         response.topics = topics(broker, brokers, request, body, errors)
         let lacksLeader = response.topics.contains { $0.partitions.contains { $0.leaderId < 0 } }
         if lacksLeader, request.endsVainSearch() { return }

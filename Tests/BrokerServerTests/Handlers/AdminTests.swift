@@ -1,6 +1,7 @@
 import KafkaProtocol
 import Model
 import NIOCore
+import RaftHost
 import Testing
 
 @testable import BrokerServer
@@ -55,6 +56,20 @@ import Testing
         let client = try await broker.client()
         let answer = try await metadata(client, ["unknown", "not a name"])
         #expect(answer.topics.map(\.errorCode) == [3, 17])
+        try await broker.stop()
+    }
+
+    @Test func `a broker whose stream has ended is not named as the controller`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let client = try await broker.client()
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.register(2)
+            // No broker has a lower number, so this one plays the lost peer.
+            broker.manager.peerDisconnected(1)
+        }
+        #expect(try await metadata(client, []).controllerId == 2)
+        try await broker.reference.run { $0.manager.peerConnected(1) }
+        #expect(try await metadata(client, []).controllerId == 1)
         try await broker.stop()
     }
 
