@@ -201,10 +201,8 @@ private struct LoginAttempt {
                 take(result)
             }
         )
-        if !isTaken {
-            let reason = "too many logins at the same time"
-            fail(reason, told: "\(reason): try again")
-        }
+        // Clients give up after a refusal, but ask again after a closed connection.
+        if !isTaken { fail("too many logins at the same time", told: nil) }
     }
 
     // MARK: Answers
@@ -252,8 +250,8 @@ private struct LoginAttempt {
     ///
     /// - Parameters:
     ///   - reason: for the journal.
-    ///   - told: for the client.
-    func fail(_ reason: String, of user: String? = nil, told: String) {
+    ///   - told: for the client; with nil it gets no answer.
+    func fail(_ reason: String, of user: String? = nil, told: String?) {
         let request = request
         broker.metrics.login(mechanism, .error)
         let name = user.flatMap { User.refusal(ofName: $0) == nil ? $0 : nil }
@@ -266,14 +264,14 @@ private struct LoginAttempt {
         broker.eventLoop.scheduleTask(in: Self.failureDelay) {
             let (request, broker) = bound.value
             let hasLeft = request.connection.isClosed
-            var response = SaslAuthenticateResponse()
-            response.errorCode = KafkaError.saslAuthenticationFailed.rawValue
-            response.errorMessage = "Authentication failed: \(told)"
-            if isSilent {
-                request.close(failure)
-            } else {
+            if let told, !isSilent {
+                var response = SaslAuthenticateResponse()
+                response.errorCode = KafkaError.saslAuthenticationFailed.rawValue
+                response.errorMessage = "Authentication failed: \(told)"
                 request.answer { response.write(to: &$0, version: request.version) }
                 request.connection.close(failure)
+            } else {
+                request.close(failure)
             }
             // The failure is logged even if the client has not waited for the answer.
             if hasLeft { broker.tellClosed(request.connection.peer, failure) }

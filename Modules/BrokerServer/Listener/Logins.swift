@@ -45,7 +45,7 @@ final class LoginChecks {
         let giveUp: () -> Void
     }
 
-    /// The most that wait; further clients are told to come back.
+    /// The most that wait; the connections of further clients are closed.
     static let waitingMax = 10_000
     /// The most that wait for one address, which must not take the places of all others.
     static let waitingPerAddressMax = 2_000
