@@ -45,6 +45,7 @@ extension BrokerSettings {
         guard console.isEnabled else { return nil }
         var options = PageOptions(broker: brokerID.rawValue, listener: pageListener, health: health)
         options.writers = access.isEnforced ? .entitled : console.produces ? .everybody : .nobody
+        options.principalClaim = oauth.principalClaim
         options.networks = console.networks.compactMap { IPNetwork($0) }
         let own = allClientListeners.map(\.advertised) + [advertised.peer, listeners.http]
         options.hosts = Set(own.map { $0.host.lowercased() } + console.hosts)

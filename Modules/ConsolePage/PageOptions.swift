@@ -38,6 +38,8 @@ public struct PageOptions: Sendable {
     public var networks: [IPNetwork] = []
     /// The names that may stand in a Host header besides `localhost` and IP addresses; lower case.
     public var hosts: Set<String> = []
+    /// The claim of a token that names its user.
+    public var principalClaim = "sub"
     /// How the broker itself is; must not block.
     public var health: @Sendable () -> HealthReport
     /// The access rules that count for a user; nil asks for those of all users.

@@ -34,6 +34,8 @@ actor Sessions {
 
     private struct Session {
         let visitor: Visitor
+        /// For whom it counts when there are too many; this grants no right.
+        var owner: String?
         /// What the cluster kept of the user's password at the login.
         var stored: [ScramCredential] = []
         let start = ContinuousClock.now
@@ -198,7 +200,11 @@ actor Sessions {
     func begin(_ login: ClientLogin, link: ClusterLink?, stored: [ScramCredential] = []) -> String {
         let token = Self.makeToken()
         let visitor = Visitor(key: Self.key(token), login: login)
-        add(Session(visitor: visitor, stored: stored, link: link))
+        var owner = visitor.principal?.name
+        if case .token(let read) = login, let shown = try? read() {
+            owner = TokenRules.user(ofBelieved: shown, claim: options.principalClaim)
+        }
+        add(Session(visitor: visitor, owner: owner, stored: stored, link: link))
         users.withLock { $0[visitor.key] = visitor.principal?.name }
         return token
     }
@@ -214,7 +220,7 @@ actor Sessions {
     private func add(_ session: Session) {
         if sessions.count >= Self.countMax {
             // As texts, not as bytes: a login takes every way to write a user's name.
-            let byUser = Dictionary(grouping: sessions.values) { $0.visitor.principal?.name }.values
+            let byUser = Dictionary(grouping: sessions.values) { $0.owner }.values
             let most = byUser.max { $0.count < $1.count }
             if let oldest = most?.min(by: { $0.lastUse < $1.lastUse }) { end(oldest.visitor) }
         }

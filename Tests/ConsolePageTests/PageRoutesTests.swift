@@ -178,6 +178,19 @@ import Testing
         for token in tokens { _ = try await sessions.visitor(token) }
     }
 
+    @Test func `a user with many tokens pushes out nobody else`() async throws {
+        var options = options
+        options.listener?.mechanisms = [.oauthBearer]
+        options.principalClaim = "name"
+        let sessions = Sessions(options)
+        // The claims are {"name":"bob"} and {"name":"eve"}.
+        let bob = await sessions.begin(.token { "e30.eyJuYW1lIjoiYm9iIn0.AA" }, link: nil)
+        for number in 0..<Sessions.countMax {
+            _ = await sessions.begin(.token { "e30.eyJuYW1lIjoiZXZlIn0.\(number)" }, link: nil)
+        }
+        _ = try await sessions.visitor(bob)
+    }
+
     @Test func `a user with many sessions and slow requests keeps nobody else out`() async throws {
         let (stream, opener) = AsyncStream<Void>.makeStream()
         let gate = Task { for await _ in stream {} }

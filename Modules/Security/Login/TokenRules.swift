@@ -61,6 +61,15 @@ public struct TokenRules: Equatable, Sendable {
         return try holder(try Self.decode(TokenClaims.self, parts[1], "claims"), at: now)
     }
 
+    /// The user that a token names; it checks nothing, so it is only for one that was believed.
+    public static func user(ofBelieved token: String, claim: String) -> String? {
+        let parts = token.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        guard parts.count == 3,
+            let claims = try? decode(TokenClaims.self, Substring(parts[1]), "claims")
+        else { return nil }
+        return claims[claim]?.first
+    }
+
     /// The keys that may have signed a token: the algorithm is the key's, whatever the token says.
     private func candidates(_ header: Header) throws(TokenError) -> [PublicKey] {
         // A stranger's texts are compared as bytes, which never takes long.
