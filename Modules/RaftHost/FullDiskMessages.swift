@@ -39,6 +39,8 @@ struct FullMembers {
     private var lastEnd: UInt64 = 0
     /// The entry with which the last probe for each full member began, and when it was sent.
     var probes: [NodeID: (first: LogIndex, tick: UInt64)] = [:]
+    /// From this tick on, a member that has room again need not wait for its snapshot's timeout.
+    var nextEarlySnapshot: UInt64 = 0
 
     /// Whether none has said so of late.
     func isEmpty(at tick: UInt64) -> Bool { lastEnd <= tick }

@@ -368,6 +368,7 @@ extension Replica {
     func keepSnapshot(for node: NodeID) {
         for place in sentSnapshots.indices where sentSnapshots[place].node == node {
             sentSnapshots[place].ticksLeft = manager.options.snapshotTicksMax
+            sentSnapshots[place].metFullDisk = false
         }
     }
 

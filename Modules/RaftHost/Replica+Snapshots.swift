@@ -12,7 +12,17 @@ extension Replica {
         var ticksLeft: Int
         /// The last piece of the records before the log that was sent for it.
         var piece: SentPiece?
+        /// Whether the receiver's disk has been full since it last asked for a piece.
+        var metFullDisk = false
     }
+
+    /// A receiver that has asked for no piece for so long has given up: 3 s.
+    private static let silenceTicks = 30
+
+    /// A snapshot is sent again early only once in so many ticks: 5 minutes.
+    ///
+    /// The records before the log may be what fills the receiver's disk, each time anew.
+    private static let earlySnapshotTicks: UInt64 = 3_000
 
     /// So long no further snapshot is taken when one could not be saved.
     static let snapshotPauseTicks: UInt64 = 100
@@ -85,5 +95,21 @@ extension Replica {
             node.reportSnapshot(sent.node, failed: true)
         }
         sentSnapshots.removeAll { $0.ticksLeft <= 0 }
+        repeatSnapshotWithRoom()
+    }
+
+    /// Has a snapshot sent again if its receiver was full, has given it up, and has room now.
+    private func repeatSnapshotWithRoom() {
+        for (place, sent) in sentSnapshots.enumerated() {
+            let silence = manager.options.snapshotTicksMax - sent.ticksLeft
+            if !manager.hasRoom(on: sent.node, for: self) {
+                sentSnapshots[place].metFullDisk = true
+            } else if sent.metFullDisk, silence >= Self.silenceTicks,
+                manager.ticks >= fullMembers.nextEarlySnapshot
+            {
+                fullMembers.nextEarlySnapshot = manager.ticks + Self.earlySnapshotTicks
+                return snapshotIsOutdated(for: sent.node)
+            }
+        }
     }
 }

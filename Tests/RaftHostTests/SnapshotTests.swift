@@ -11,8 +11,9 @@ import Testing
 /// Groups whose log begins with a snapshot, as the controllers' does.
 @Suite struct SnapshotTests {
     /// Four hosts; the first three have a group whose first entries are gone.
-    private func started() throws -> (HostCluster, leader: Replica) {
+    private func started(snapshotTicks: Int = 20) throws -> (HostCluster, leader: Replica) {
         let cluster = HostCluster(hosts: 4)
+        cluster.configure = { host, _ in host.snapshotTicksMax = snapshotTicks }
         cluster.snapshotEntries = 5
         try cluster.startGroup(on: 3)
         let leader = try #require(cluster.waitForLeader().flatMap { cluster.replica($0) })
@@ -57,6 +58,24 @@ import Testing
         #expect(!cluster.run(ticks: 30) { newcomer.machines[1001]?.restored ?? 0 > 0 })
         cluster.loses = { _ in false }
         #expect(cluster.run { leader.progress(of: newcomer.node)?.match == leader.commit })
+    }
+
+    @Test func `a snapshot is sent again when a full disk has room, but not each time`() throws {
+        let (cluster, leader) = try started(snapshotTicks: 300)
+        let newcomer = cluster.hosts[3]
+        cluster.startReplica(on: newcomer, members: cluster.hosts, join: true)
+        cluster.loses = { $0.type == .snapshot }
+        change(.init(.addLearnerNode, newcomer.node), leader, cluster)
+        func sent() -> Int { cluster.appends.count { $0.message.type == .snapshot } }
+        #expect(cluster.run { sent() > 0 })
+        for isFirst in [true, false] {
+            let before = sent()
+            leader.manager.peerDisk(newcomer.owner, isFull: true)
+            #expect(!cluster.run(ticks: 40) { sent() > before })
+            leader.manager.peerDisk(newcomer.owner, isFull: false)
+            let isSent = cluster.run(ticks: 40) { sent() > before }
+            #expect(isSent == isFirst)
+        }
     }
 
     @Test func `a group that ends leaves the places of its snapshots to others`() throws {
