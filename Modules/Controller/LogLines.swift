@@ -390,9 +390,9 @@ enum LogLines {
         logger.warning(
             """
             Broker \(broker) runs on an older copy of its data directory, which an operator has \
-            accepted. \(replaced) replicas are filled again from other brokers. The others \
-            continue with the data of the copy, and partitions that are newer than the copy start \
-            without records
+            accepted. \(replaced) replicas are replaced if other brokers can fill them; where most \
+            copies are lost, use martlet topic recover. The others continue with the data of the \
+            copy, and partitions that are newer than the copy start without records
             """,
             metadata: ["MARTLET_PEER": "broker \(broker)"]
         )

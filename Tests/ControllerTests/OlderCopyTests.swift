@@ -202,6 +202,8 @@ import Testing
         let orders = try #require(world.log.store.metadata.topic(try name("orders")))
         #expect(replaced().map(\.group) == orders.partitions.map(\.group))
         #expect(replaced().map(\.node) == [NodeID(owner: 1, incarnation: 1)])
+        // The others may be online and empty, so the journal promises nothing.
+        #expect(world.capture.texts.contains { $0.contains("if other brokers can fill them") })
         // What the directory held before is the older copy now.
         await #expect(throws: Refusal.self) { try await register(1, world, session: 4, found: 99) }
         try await register(1, world, session: 4, found: 4, acceptance: 2)
