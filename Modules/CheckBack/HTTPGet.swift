@@ -96,7 +96,10 @@ private func connect(
         code = Glibc.connect(socket, one.pointee.ai_addr, one.pointee.ai_addrlen) == 0 ? 0 : errno
         if code == EINPROGRESS {
             code = ETIMEDOUT
-            if (try? wait(for: POLLOUT, on: socket, until: deadline)) != nil {
+            // A silent address must leave time for the next ones.
+            let left = ContinuousClock.now.duration(to: deadline)
+            let end = one.pointee.ai_next == nil ? deadline : deadline - left / 2
+            if (try? wait(for: POLLOUT, on: socket, until: end)) != nil {
                 var size = socklen_t(MemoryLayout<Int32>.size)
                 getsockopt(socket, SOL_SOCKET, SO_ERROR, &code, &size)
             }
