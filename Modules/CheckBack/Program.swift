@@ -20,7 +20,13 @@ func output(
     let (process, code) = start(words, environment, writingTo: ends[1])
     close(ends[1])
     guard code == 0 else { throw CheckBackError("\(words[0]) could not be started", code: code) }
-    let read = Result { () throws(CheckBackError) in try readAll(ends[0], until: deadline) }
+    let read = Result { () throws(CheckBackError) in
+        // A process that it has left behind may keep the pipe open.
+        try readAll(ends[0], until: deadline) { bytes in
+            let hasWord = bytes.drop { $0 <= 32 }.contains { $0 <= 32 }
+            return hasWord && endsSilently(process, output: ends[0], until: deadline)
+        }
+    }
     // Its output is closed a moment before it has ended.
     while case .success = read, !hasEnded(process), ContinuousClock.now < deadline { usleep(1_000) }
     // Until it is waited for, nobody else can get its number.
@@ -34,6 +40,22 @@ func output(
         throw CheckBackError("\(words[0]) ended with \(how)")
     }
     return bytes
+}
+
+/// Whether a program ends in time, while nothing more happens on its output.
+private func endsSilently(
+    _ process: pid_t,
+    output: Int32,
+    until deadline: ContinuousClock.Instant
+) -> Bool {
+    var wanted = pollfd(fd: output, events: Int16(POLLIN), revents: 0)
+    while ContinuousClock.now < deadline {
+        // In this order, so that its last words are not missed.
+        let isOver = hasEnded(process)
+        if poll(&wanted, 1, isOver ? 0 : 10) > 0 { return false }
+        if isOver { return true }
+    }
+    return false
 }
 
 private func hasEnded(_ process: pid_t) -> Bool {

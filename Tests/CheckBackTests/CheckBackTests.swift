@@ -40,6 +40,11 @@ import Testing
         #expect(await ask(shell("echo commit >/dev/stdout")) == "commit")
     }
 
+    @Test func `a process that a program leaves behind does not hold up its answer`() async {
+        #expect(await ask(shell("sleep 600 & echo commit")) == "commit")
+        #expect(await ask(shell("sleep 600 & echo commit; exit 3")).hasSuffix("status 3"))
+    }
+
     @Test func `a program that fails, hangs or talks without end has not answered`() async {
         #expect(await ask(shell("echo commit; exit 3")) == "failed: /bin/sh ended with status 3")
         #expect(await ask(shell("yes commit")) == "failed: its answer was too long")
