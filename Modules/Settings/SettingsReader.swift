@@ -256,7 +256,7 @@ final class SettingsReader {
             if let near = NearestName.of(entry.key, among: known) {
                 sentence += ", did you mean \"\(prefix)\(near)\"?"
             } else {
-                sentence += "; known are \(known.sorted().joined(separator: ", "))"
+                sentence += "; known are \(Set(known).sorted().joined(separator: ", "))"
             }
             problems.add(entry.line, sentence)
         }

@@ -17,6 +17,8 @@ struct YAMLReader {
 
     /// On the heap, since libyaml keeps a pointer to the parser inside it.
     let parser: UnsafeMutablePointer<yaml_parser_t>
+    /// What the parser reads.
+    let bytes: [UInt8]
 
     /// The document's root; nil when the text holds only comments.
     static func read(_ bytes: [UInt8]) throws(Failure) -> YAMLNode? {
@@ -39,7 +41,7 @@ struct YAMLReader {
             }
             defer { yaml_parser_delete(parser) }
             yaml_parser_set_input_string(parser, input.baseAddress, input.count)
-            let reader = YAMLReader(parser: parser)
+            let reader = YAMLReader(parser: parser, bytes: bytes)
             result = Result { () throws(Failure) in try reader.document() }
         }
         return try result.get()
@@ -106,8 +108,20 @@ struct YAMLReader {
 
     private func syntaxFailure() -> Failure {
         let problem = parser.pointee.problem.map { String(cString: $0) } ?? "not YAML"
-        let line = Int(parser.pointee.problem_mark.line) + 1
-        return Failure(line: line, sentence: "this is not YAML: \(problem)")
+        var line = Int(parser.pointee.problem_mark.line) + 1
+        var sentence = "this is not YAML: \(problem)"
+        let first = Int(parser.pointee.context_mark.line) + 1
+        if parser.pointee.error == YAML_READER_ERROR {
+            // libyaml names no line for a byte that is no text.
+            let before = bytes.prefix(parser.pointee.problem_offset)
+            line = before.count { $0 == UInt8(ascii: "\n") } + 1
+        } else if parser.pointee.error == YAML_SCANNER_ERROR, parser.pointee.context != nil,
+            first < line
+        {
+            // A missing colon or quote is noticed only later.
+            sentence += ", in what begins in line \(first)"
+        }
+        return Failure(line: line, sentence: sentence)
     }
 
     private func document() throws(Failure) -> YAMLNode? {

@@ -35,6 +35,11 @@ private func failure(_ text: String) -> YAMLReader.Failure? {
             ("a: 1\nb: 2\na: 3\n", 3, "\"a\" is given twice, the first time in line 1"),
             ("? [a]\n: 1\n", 1, "a key must be a plain word"),
             ("a: [1\n", 2, "this is not YAML"),
+            ("a: 1\n\n# \u{1}\n", 3, "this is not YAML: control characters"),
+            (
+                "a: 1\nb:2\n\n# c\n", 4,
+                "this is not YAML: could not find expected ':', in what begins in line 2"
+            ),
             ("a: b: c\n", 1, "this is not YAML"),
             ("\tx\n", 1, "this is not YAML"),
         ]
