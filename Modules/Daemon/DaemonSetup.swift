@@ -5,9 +5,9 @@ public import Settings
 public import Systemd
 import Telemetry
 
-/// What a daemon does before it reads anything: limits, allocator, logger, metrics.
+/// What a daemon does once it has read its settings: limits, allocator, logger, metrics.
 public enum DaemonSetup {
-    /// Prepares the process; call once, first thing in main, before any thread exists.
+    /// Prepares the process; call once, before the daemon starts its threads.
     ///
     /// - Parameter identity: fields of every journal entry that tell this daemon from others of its
     ///   kind.

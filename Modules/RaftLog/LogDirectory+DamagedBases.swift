@@ -120,7 +120,7 @@ extension LogDirectory {
     /// Has the log begin with a copy: in the place of the damaged base that it was made for, or
     /// behind damaged entries.
     ///
-    /// - Parameter completion: called on the reader's or the writer's thread; fails with
+    /// - Parameter completion: called on the housekeeper's or the writer's thread; fails with
     ///   `compacted` if the log begins elsewhere by now.
     public func replaceBase(
         by copy: BaseCopy,

@@ -2,7 +2,7 @@ public import InterBrokerProtocol
 
 /// Sends requests to other daemons; tests use their own implementation.
 ///
-/// - Invariant: no connection, pool or cache exists between two calls.
+/// - Invariant: only ``PooledBrokerCommunicator`` keeps connections between two calls.
 public protocol InterBrokerCommunicator: Sendable {
     /// Sends one request and returns the answer.
     func send<Request: InterBrokerRequest>(

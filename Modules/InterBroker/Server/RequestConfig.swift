@@ -64,7 +64,7 @@ public protocol RaftStreamAcceptor: Sendable {
         _ context: RequestContext
     ) async throws(Refusal) -> RaftStreamResponse
 
-    /// Takes the connection, whose pipeline is empty.
+    /// Takes the connection, which has no handlers but those of TLS.
     ///
     /// - Thread: the connection's event loop. No byte of the stream has been read yet.
     func accept(_ channel: any Channel, _ hello: RaftStreamRequest, from header: RequestHeader)
