@@ -56,6 +56,8 @@ actor MessageRuns {
     private var runs: [UInt64: Run] = [:]
     private var nextPause: Duration
     private var isDraining = false
+    /// What the status shows while no partition is assigned.
+    private var idleReason: String?
     /// The error that the status shows, what stood there before, and for how many ticks more.
     private var trouble: (text: String, before: String?, ticks: Int)?
 
@@ -83,9 +85,8 @@ actor MessageRuns {
         switch event {
         case .assigned(let partitions):
             LogLines.assigned(partitions.count, settings, logger)
-            counts.change {
-                $0.obstacle = partitions.isEmpty ? "no partition of \(settings.topic) is ours" : nil
-            }
+            idleReason = partitions.isEmpty ? "no partition of \(settings.topic) is ours" : nil
+            counts.change { $0.obstacle = idleReason }
         case .trouble(let error, let isLasting):
             LogLines.trouble(error, isLasting: isLasting, logger)
             if isLasting { show(error.description) }
@@ -184,7 +185,7 @@ actor MessageRuns {
             await pause(message, unit: unit, how)
         } else {
             nextPause = firstPause
-            counts.change { $0.obstacle = nil }
+            counts.change { $0.obstacle = idleReason }
         }
         var failure = runs[message.ticket]?.isLost == true ? "its lock has ended" : nil
         if failure == nil {

@@ -62,6 +62,16 @@ import Testing
         #expect(counts.now.obstacle == before)
     }
 
+    @Test func `the end of a unit does not hide that no partition is assigned`() async throws {
+        let runs = try start()
+        await runs.take(.records([message(1)]))
+        try await world.wait { $0.running.count == 1 }
+        await runs.take(.assigned([]))
+        try await world.end(1, "success", .exited(0))
+        try await world.wait { $0.requested == 4 }
+        #expect(counts.now.obstacle == "no partition of jobs is ours")
+    }
+
     @Test func `events and ticks are followed until their task is cancelled`() async throws {
         let runs = try start()
         let (events, input) = AsyncStream.makeStream(of: ShareEvent.self)
