@@ -28,10 +28,10 @@ public enum InterBrokerError: Error, Equatable, Sendable, CustomStringConvertibl
         case .connectFailed(let address, let reason):
             "failed to connect to broker \(address): \(reason)"
         case .noControllerLeader(let addresses): "no controller leader answers at \(addresses)"
-        case .deadlineExceeded(let address): "deadline exceeded waiting for broker \(address)"
+        case .deadlineExceeded(let address): "deadline exceeded waiting for \(address)"
         case .connectionClosed(let address):
-            "connection to broker \(address) closed before the answer"
-        case .badAnswer(let address, let reason): "bad answer from broker \(address): \(reason)"
+            "connection to \(address) closed before the answer"
+        case .badAnswer(let address, let reason): "bad answer from \(address): \(reason)"
         case .badRequest(let reason): "bad request: \(reason)"
         case .refused(let refusal): refusal.description
         case .cannotListen(let address, let reason): "cannot listen on \(address): \(reason)"

@@ -34,6 +34,14 @@ import Testing
         )
     }
 
+    @Test func `a peer that fails to answer is not called a broker`() {
+        let errors: [InterBrokerError] = [
+            .deadlineExceeded(address: "c:1"), .connectionClosed(address: "c:1"),
+            .badAnswer(address: "c:1", reason: "empty"),
+        ]
+        for error in errors { #expect(!error.description.contains("broker")) }
+    }
+
     @Test func `a start request goes there and back, with its four lines`() async throws {
         try await Peers.with { peers in
             let result = await peers.communicator.sendStartPartitionRaftGroupRequest(
