@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Model
 import NIOCore
 
 /// What is wanted of the cluster's balance.
@@ -110,7 +111,23 @@ extension ClusterClient {
     ///   removed.
     /// - Throws: `brokerIDNotRegistered` if there is no such broker.
     public func recommission(_ id: Int32) async throws(KafkaClientError) -> BalanceDescription {
-        try await balance(4, of: id)
+        // The cluster forgets a removed broker by this request, and refuses it when it is repeated.
+        // Only a question before it tells that from a wrong number.
+        var wasKnown = false
+        do {
+            _ = try await plan(.broker(id))
+            wasKnown = true
+        } catch {
+            guard case .refused(.clusterAuthorizationFailed, _) = error else { throw error }
+        }
+        do {
+            return try await balance(4, of: id)
+        } catch {
+            guard wasKnown, case .refused(.brokerIDNotRegistered, _) = error else { throw error }
+        }
+        var forgotten = BalanceClusterResponse()
+        forgotten.isKnown = false
+        return BalanceDescription(forgotten)
     }
 
     /// The brokers of the cluster that are decommissioned; empty where a broker does not tell.

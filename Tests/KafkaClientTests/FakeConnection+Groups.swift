@@ -36,6 +36,10 @@ extension FakeConnection {
                 return group
             }
             return response
+        case .balanceCluster:
+            var response = BalanceClusterResponse()
+            response.errorCode = refusal.rawValue
+            return response
         case .deleteAcls:
             var response = DeleteAclsResponse()
             response.filterResults = [.init()]

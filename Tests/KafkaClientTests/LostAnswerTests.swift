@@ -63,6 +63,22 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a decommission that an earlier try has cancelled is no error`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with {
+            $0.mischief = { api, count in
+                guard api == .balanceCluster, count > 1 else { return .none }
+                return count == 2 ? .drop : .refuse(.brokerIDNotRegistered)
+            }
+        }
+        #expect(try await client.recommission(4).isKnown == false)
+        #expect(await broker.with { $0.requests[.balanceCluster] } == 3)
+        // A number that was unknown before stays an error.
+        await #expect(throws: KafkaClientError.self) { try await client.recommission(5) }
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a user that an earlier try has deleted counts as deleted`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with {
