@@ -44,7 +44,7 @@ final class ClientCore {
     var isRefreshing = false
     /// The kinds of calls that have got no answer, and may have had their effect all the same.
     var unanswered: Set<ApiKey> = []
-    /// Whether a broker has answered a change with a timeout; the controllers may have made it.
+    /// Whether a change has timed out, here or at a broker; the controllers may have made it.
     var hasChangeTimedOut = false
 
     init(loop: any EventLoop, bootstrap: [Address], options: ClientOptions) {

@@ -31,28 +31,37 @@ extension ClusterClient {
     ) async throws(KafkaClientError) -> ControllerAnswer<Response> {
         _ = try? await once { core, done in core.describe([], done) }
         let tries = Mutex(0)
-        let response: Response = try await retrying { core, done in
-            core.controllerConnection { result in
-                switch result {
-                case .failure(let error): done(.failure(error))
-                case .success(let connection):
-                    tries.withLock { $0 += 1 }
-                    core.call(api, request, over: connection) {
-                        (result: Result<Response, KafkaClientError>) in
-                        done(
-                            result.flatMap { response in
-                                let wrong = KafkaError.notController.rawValue
-                                guard codes(response).contains(wrong) else {
-                                    return .success(response)
+        let response: Response
+        do {
+            response = try await retrying { core, done in
+                core.controllerConnection { result in
+                    switch result {
+                    case .failure(let error): done(.failure(error))
+                    case .success(let connection):
+                        tries.withLock { $0 += 1 }
+                        core.call(api, request, over: connection) {
+                            (result: Result<Response, KafkaClientError>) in
+                            done(
+                                result.flatMap { response in
+                                    let wrong = KafkaError.notController.rawValue
+                                    guard codes(response).contains(wrong) else {
+                                        return .success(response)
+                                    }
+                                    // The next leader may commit what this one had begun.
+                                    core.unanswered.insert(api)
+                                    return .failure(.refused(.notController, message: nil))
                                 }
-                                // The next leader may commit what this one had begun.
-                                core.unanswered.insert(api)
-                                return .failure(.refused(.notController, message: nil))
-                            }
-                        )
+                            )
+                        }
                     }
                 }
             }
+        } catch {
+            // A try that was sent may still be carried out.
+            if changes, error != .unsupported(api), tries.withLock({ $0 }) > 0 {
+                await noteChange(codes: [KafkaError.requestTimedOut.rawValue])
+            }
+            throw error
         }
         if changes { await noteChange(codes: codes(response)) }
         return ControllerAnswer(response: response, isRepeated: tries.withLock { $0 } > 1)

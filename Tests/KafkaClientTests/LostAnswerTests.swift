@@ -50,6 +50,21 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a change that is never answered is remembered, but no trial`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
+        await broker.with { $0.mischief = { api, _ in api == .createTopics ? .drop : .none } }
+        let topics = [NewTopic(name: "new", partitions: 1, replicationFactor: 1)]
+        _ = try? await client.create(topics: topics, validateOnly: true)
+        #expect(await client.mayHaveChangedUnseen() == false)
+        let trials = await broker.with { $0.requests[.createTopics] }
+        while await broker.with({ $0.requests[.createTopics] }) == trials {
+            _ = try? await client.create(topics: topics)
+        }
+        #expect(await client.mayHaveChangedUnseen())
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a removal that a former leader had begun is remembered`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with {
