@@ -24,6 +24,7 @@ import Testing
         let done = GroupReport.Partition(name: PartitionName("jobs", 0), undone: 0)
         let lost = GroupReport.Partition(name: PartitionName("jobs", 1), isSilent: true)
         #expect(GroupReport.lagText(of: [done, lost]) == "0 or more: no answer from 1 partition")
+        #expect(GroupReport.silentCount(of: [done, lost]) == 1)
         #expect(throws: Never.self) { try Describe.export([done]) }
         #expect(throws: (any Error).self) { try Describe.export([done, lost]) }
     }

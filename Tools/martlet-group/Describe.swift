@@ -11,7 +11,8 @@ struct Describe: ToolCommand {
         usage: "martlet group describe [<name> ...] [<option> ...]",
         discussion: """
             The lag is what lies between the offset that the group has committed and the end of \
-            the partition. Where nothing is committed yet it is not known.
+            the partition. Where nothing is committed yet it is not known. A group's lag leaves \
+            out partitions whose leader does not answer; --json counts them in silent_partitions.
 
             The members of a share group share partitions. Its start is the first record that is \
             not done, and its lag counts the records that are not done, held ones included.
@@ -184,9 +185,14 @@ struct GroupReport {
     static func lagText(of partitions: [Partition]) -> String {
         guard let lag = sum(partitions) else { return "-" }
         let text = Words.grouped(Int(clamping: lag))
-        let silent = partitions.count { $0.isSilent || ($0.committed != nil && $0.lag == nil) }
+        let silent = silentCount(of: partitions)
         guard silent > 0 else { return text }
         return "\(text) or more: no answer from \(Words.count(silent, "partition"))"
+    }
+
+    /// How many partitions are missing from the lag because their leader has not answered.
+    static func silentCount(of partitions: [Partition]) -> Int {
+        partitions.count { $0.isSilent || ($0.committed != nil && $0.lag == nil) }
     }
 
     private static func sum(_ partitions: [Partition]) -> Int64? {

@@ -65,6 +65,8 @@ struct GroupInDetail: Encodable {
     var coordinator: Int32
     /// The sum over all partitions whose lag is known; absent if there is none.
     var lag: Int64?
+    /// How many partitions that sum lacks because their leader has not answered.
+    var silentPartitions: Int
     var partitions: [Partition]
     var members: [Member]
 
@@ -78,6 +80,7 @@ struct GroupInDetail: Encodable {
         epoch = group.epoch
         coordinator = group.coordinator
         lag = report.lag
+        silentPartitions = GroupReport.silentCount(of: report.partitions)
         partitions = report.partitions.map {
             Partition(
                 topic: $0.name.topic,
