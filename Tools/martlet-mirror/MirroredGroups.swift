@@ -150,8 +150,10 @@ struct MirroredGroups {
             return refused.values.min { $0.description < $1.description }
         } catch {
             guard case .refused(let code, _) = error else { throw error }
-            // Members here say themselves how far they are.
-            return code == .unknownMemberID ? nil : error
+            guard code == .unknownMemberID else { return error }
+            // Members here say themselves how far they are, but a retry does so for one topic only.
+            guard group == RetriedLetters.group else { return nil }
+            return .refused(code, message: "a `dead-letters retry --all` runs, or was just killed")
         }
     }
 }

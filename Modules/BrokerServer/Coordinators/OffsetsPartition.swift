@@ -388,6 +388,13 @@ extension OffsetsPartition {
     {
         if let error = unavailable(for: id) { return error }
         if let live = modern[id] {
+            // A member of this group holds only the topic that its instance id names.
+            if id == StoredGroups.deadLetterGroup, live.group.kind == .consumer,
+                committer.generation < 0, committer.memberID.isEmpty,
+                offsets.allSatisfy({ live.group.instances[$0.topic] == nil })
+            {
+                return nil
+            }
             return live.group.refusal(of: committer) { offsets.map(\.groupPartition) }
         }
         let now = clock()

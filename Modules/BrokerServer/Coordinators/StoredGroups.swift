@@ -63,7 +63,7 @@ struct StoredGroups: Equatable, Sendable {
     /// The group in which `martlet dead-letters retry --all` notes how far it has come.
     ///
     /// Its offsets never expire: without them all old letters would be sent back once more.
-    private static let deadLetterGroup = "martlet-dead-letters"
+    static let deadLetterGroup = "martlet-dead-letters"
 
     private(set) var groups: [String: Group] = [:]
     /// For which partitions of which groups each open transaction has offsets, by its producer.

@@ -107,6 +107,23 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a retry keeps others only from the offsets of its own topic`() async throws {
+            try await run("lock-of-topic") { cluster in
+                let client = ClusterClient(bootstrap: [try #require(Address(cluster.bootstrap))])
+                let group = RetriedLetters.group
+                let locks = ["other", "a"].map { GroupLock($0, inGroup: group, of: client) }
+                let offsets = [PartitionName("a", 0): GroupOffset(offset: 1, note: "")]
+                #expect(try await locks[0].tryToAcquire())
+                #expect(try await client.commit(offsets, toGroup: group).isEmpty)
+                #expect(try await locks[1].tryToAcquire())
+                await #expect(throws: KafkaClientError.self) {
+                    try await client.commit(offsets, toGroup: group)
+                }
+                for lock in locks { await lock.release() }
+                await client.close()
+            }
+        }
+
         @Test func `delayed names the partition whose messages it would drop`() async throws {
             try await run("delayed-place") { cluster in
                 let asked = try await cluster.attempt("delayed", "cancel a/0 --all")
