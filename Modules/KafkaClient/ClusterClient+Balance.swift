@@ -118,7 +118,8 @@ extension ClusterClient {
             _ = try await plan(.broker(id))
             wasKnown = true
         } catch {
-            guard case .refused(.clusterAuthorizationFailed, _) = error else { throw error }
+            // A plan that is refused must not prevent the cancellation.
+            guard case .refused = error, !error.isRetriable else { throw error }
         }
         do {
             return try await balance(4, of: id)
