@@ -115,7 +115,11 @@ struct Retry: ToolCommand {
         let lock = GroupLock(topic, inGroup: RetriedLetters.group, of: source.client)
         try await acquire(lock)
         do {
-            let halves = try await sendAll(source, by: sender, holding: lock)
+            var halves = 0
+            let words = "the next run may wait for a minute, and send the last letters again"
+            try await saying(whenInterrupted: "martlet dead-letters: interrupted: \(words)") {
+                halves = try await sendAll(source, by: sender, holding: lock)
+            }
             await lock.release()
             return halves
         } catch {
