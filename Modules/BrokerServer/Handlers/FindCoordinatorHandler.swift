@@ -66,9 +66,11 @@ enum FindCoordinatorHandler {
         }
         broker.metadata.wait(
             for: areFound,
-            atMost: .seconds(3),
+            atMost: request.connection.searches.coordinatorWait,
             then: {
-                if !areFound(), request.endsVainSearch() { return }
+                let isMissing = !areFound()
+                request.connection.searches.lacksCoordinator = isMissing
+                if isMissing, request.endsVainSearch() { return }
                 answer(request, keys.map { ($0, find($0)) })
             }
         )

@@ -332,8 +332,8 @@ extension KafkaRequest {
         guard part == nil, let controllers = connection.broker.controllers,
             controllers.standing != .led
         else { return false }
-        connection.vainSearches += 1
-        guard connection.vainSearches > Self.vainSearchesMax else { return false }
+        connection.searches.vainCount += 1
+        guard connection.searches.vainCount > Self.vainSearchesMax else { return false }
         close(.noCluster)
         return true
     }

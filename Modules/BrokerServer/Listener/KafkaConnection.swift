@@ -37,8 +37,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     var shortWaitsEnd = NIODeadline.distantPast
     /// The fetch session of this connection, if its client has begun one.
     var fetchSession: FetchSession?
-    /// How often it was told of no leader since it last asked for something else.
-    var vainSearches = 0
+    var searches = LeaderSearches()
     /// When its client is last known to have listened.
     var trust = ConnectionTrust()
     private(set) var lastActivity = NIODeadline.now()
@@ -293,7 +292,7 @@ extension KafkaConnection {
             requestBytes += request.memory
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
-            if api != .metadata, api != .findCoordinator { vainSearches = 0 }
+            searches.note(api)
             depth.begin(api)
             changes.begin(api, slot: request.slot, frame)
             guard !request.needsMissingMetadata else { return request.close(.noCluster) }

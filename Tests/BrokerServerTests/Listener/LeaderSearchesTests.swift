@@ -1,0 +1,17 @@
+import KafkaProtocol
+import NIOCore
+import Testing
+
+@testable import BrokerServer
+
+@Suite struct LeaderSearchesTests {
+    @Test(arguments: [ApiKey.fetch, .metadata])
+    func `only a reader stops waiting for a coordinator that stays away`(api: ApiKey) {
+        var searches = LeaderSearches()
+        searches.note(api)
+        searches.note(.findCoordinator)
+        #expect(searches.coordinatorWait > .zero)
+        searches.lacksCoordinator = true
+        #expect((searches.coordinatorWait == .zero) == (api == .fetch))
+    }
+}
