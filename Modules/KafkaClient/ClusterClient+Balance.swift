@@ -102,7 +102,7 @@ extension ClusterClient {
     /// Has everything moved away from a broker, which is removed when it stops; or finds that this
     /// is under way.
     public func decommission(_ id: Int32) async throws(KafkaClientError) -> BalanceDescription {
-        try await balance(3, of: id)
+        try await balance(3, of: id, changes: true)
     }
 
     /// Lets a decommissioned broker have copies again, also one that is removed and may come back.
@@ -122,7 +122,7 @@ extension ClusterClient {
             guard case .refused = error, !error.isRetriable else { throw error }
         }
         do {
-            return try await balance(4, of: id)
+            return try await balance(4, of: id, changes: true)
         } catch {
             guard wasKnown, case .refused(.brokerIDNotRegistered, _) = error else { throw error }
         }
@@ -141,6 +141,7 @@ extension ClusterClient {
         _ action: Int8,
         of broker: Int32,
         _ movesMax: Int32 = 1_000,
+        changes: Bool = false,
         patiently: Bool = true
     ) async throws(KafkaClientError) -> BalanceDescription {
         var request = BalanceClusterRequest()
@@ -150,6 +151,7 @@ extension ClusterClient {
         let response: BalanceClusterResponse = try await askBroker(
             .balanceCluster,
             request,
+            changes: changes,
             patiently: patiently
         ) { ($0.errorCode, $0.errorMessage) }
         return BalanceDescription(response)

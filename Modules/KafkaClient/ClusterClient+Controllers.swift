@@ -1,6 +1,7 @@
 import KafkaProtocol
 public import Model
 public import NIOCore
+import Synchronization
 
 // The cluster's controllers: who they are, who is to come and who is to go.
 extension ClusterClient {
@@ -50,7 +51,7 @@ extension ClusterClient {
         var request = AddRaftVoterRequest()
         request.voterId = id
         request.listeners = [listener]
-        let _: AddRaftVoterResponse = try await askBroker(.addRaftVoter, request) {
+        let _: AddRaftVoterResponse = try await askBroker(.addRaftVoter, request, changes: true) {
             ($0.errorCode, $0.errorMessage)
         }
     }
@@ -59,22 +60,29 @@ extension ClusterClient {
     public func removeController(_ id: Int32) async throws(KafkaClientError) {
         var request = RemoveRaftVoterRequest()
         request.voterId = id
-        let _: RemoveRaftVoterResponse = try await askBroker(.removeRaftVoter, request) {
+        let _: RemoveRaftVoterResponse = try await askBroker(
+            .removeRaftVoter,
+            request,
+            changes: true
+        ) {
             ($0.errorCode, $0.errorMessage)
         }
     }
 
     /// Asks the broker at `address`, or any broker.
     ///
-    /// - Parameter patiently: whether the request is repeated after an error that may pass.
+    /// With `patiently`, the request is repeated after an error that may pass. With `changes`, a
+    /// request that ends without an outcome counts for ``mayHaveChangedUnseen()``.
     func askBroker<Request: KafkaMessage, Response: KafkaMessage>(
         _ api: ApiKey,
         _ request: Request,
+        changes: Bool = false,
         patiently: Bool = true,
         through address: Address? = nil,
         timeout: TimeAmount? = nil,
         error: @escaping @Sendable (Response) -> (code: Int16, message: String?)
     ) async throws(KafkaClientError) -> Response {
+        let isUnsure = Mutex(false)
         let body: @Sendable (ClientCore, @escaping ClientCore.Completion<Response>) -> Void = {
             core,
             done in
@@ -84,6 +92,10 @@ extension ClusterClient {
                 case .success(let connection):
                     core.call(api, request, over: connection, timeout: timeout) {
                         (result: Result<Response, KafkaClientError>) in
+                        let outcome = try? result.map(error).get().code
+                        if outcome == nil || outcome == KafkaError.requestTimedOut.rawValue {
+                            isUnsure.withLock { $0 = true }
+                        }
                         done(
                             result.flatMap { response in
                                 let (code, message) = error(response)
@@ -95,7 +107,14 @@ extension ClusterClient {
                 }
             }
         }
-        return patiently ? try await retrying(body) : try await once(body)
+        do {
+            return patiently ? try await retrying(body) : try await once(body)
+        } catch let failure {
+            if changes, failure.isRetriable, isUnsure.withLock({ $0 }) {
+                await noteChange(codes: [KafkaError.requestTimedOut.rawValue])
+            }
+            throw failure
+        }
     }
 }
 

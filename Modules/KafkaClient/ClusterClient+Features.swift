@@ -41,7 +41,11 @@ extension ClusterClient {
         var request = UpdateFeaturesRequest()
         request.featureUpdates = [update]
         request.validateOnly = validateOnly
-        let _: UpdateFeaturesResponse = try await askBroker(.updateFeatures, request) {
+        let _: UpdateFeaturesResponse = try await askBroker(
+            .updateFeatures,
+            request,
+            changes: !validateOnly
+        ) {
             ($0.errorCode, $0.errorMessage)
         }
     }

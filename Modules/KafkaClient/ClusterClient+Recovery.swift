@@ -127,7 +127,11 @@ extension ClusterClient {
     public func releaseBroker(_ id: Int32) async throws(KafkaClientError) {
         var request = UnregisterBrokerRequest()
         request.brokerId = id
-        let _: UnregisterBrokerResponse = try await askBroker(.unregisterBroker, request) {
+        let _: UnregisterBrokerResponse = try await askBroker(
+            .unregisterBroker,
+            request,
+            changes: true
+        ) {
             ($0.errorCode, $0.errorMessage)
         }
     }

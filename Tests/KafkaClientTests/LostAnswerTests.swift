@@ -78,6 +78,20 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a decommission that is never answered is remembered, but no plan`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
+        await broker.with { $0.mischief = { api, _ in api == .balanceCluster ? .drop : .none } }
+        _ = try? await client.plan(.broker(4))
+        #expect(await client.mayHaveChangedUnseen() == false)
+        let plans = await broker.with { $0.requests[.balanceCluster] }
+        while await broker.with({ $0.requests[.balanceCluster] }) == plans {
+            _ = try? await client.decommission(4)
+        }
+        #expect(await client.mayHaveChangedUnseen())
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a decommission that an earlier try has cancelled is no error`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with {
