@@ -19,5 +19,10 @@ struct LeaderSearches {
     ///
     /// The wait saves a client's tries during an election. But answers leave in order, so it also
     /// holds up the fetches of healthy partitions. A reader therefore waits in vain only once.
-    var coordinatorWait: TimeAmount { hasFetched && lacksCoordinator ? .zero : .seconds(3) }
+    ///
+    /// If it stops reading while searches count as vain, it waits again. Otherwise a second without
+    /// a controller leader would be enough to close its connection.
+    var coordinatorWait: TimeAmount {
+        hasFetched && lacksCoordinator && vainCount < 2 ? .zero : .seconds(3)
+    }
 }

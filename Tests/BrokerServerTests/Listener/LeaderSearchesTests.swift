@@ -14,4 +14,15 @@ import Testing
         searches.lacksCoordinator = true
         #expect((searches.coordinatorWait == .zero) == (api == .fetch))
     }
+
+    @Test func `a reader that only searches does not use up its vain searches at once`() {
+        var searches = LeaderSearches()
+        searches.note(.fetch)
+        searches.lacksCoordinator = true
+        searches.vainCount = 2
+        searches.note(.findCoordinator)
+        #expect(searches.coordinatorWait > .zero)
+        searches.note(.fetch)
+        #expect(searches.coordinatorWait == .zero)
+    }
 }
