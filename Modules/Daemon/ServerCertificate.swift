@@ -30,8 +30,9 @@ extension DaemonSettings {
         }
     }
 
-    /// Looks at what only a start would find otherwise: networks, rules and certificates.
+    /// Looks at what only a start would find otherwise: ports, networks, rules and certificates.
     func validate() throws(DaemonFailure) {
+        if let listenerConflict { throw DaemonFailure(status: .config, reason: listenerConflict) }
         _ = try PeerAccess(peers)
         _ = try readPrincipalRules()
         let networks = (self as? BrokerSettings)?.console.networks ?? []
