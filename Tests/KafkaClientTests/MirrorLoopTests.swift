@@ -97,6 +97,18 @@ import ToolSupport
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror warns of records that come between its own`() async throws {
+        try await withMirror { there, here, lines in
+            #expect(lines.count("warning") == 0)
+            for broker in [here, there] {
+                let client = ClusterClient(bootstrap: [broker.address])
+                try await ClusterClientTests.send(["c"], over: client)
+                await client.close()
+            }
+            try await wait { lines.count("somebody else writes to 'orders'") == 1 }
+        }
+    }
+
     @Test func `a failure that has passed does not count against the next one`() async throws {
         try await withMirror { there, _, lines in
             for failures in 1...3 {

@@ -41,8 +41,8 @@ struct Mirror: ToolCommand {
             lost. Nothing is copied twice either, unless this cluster fails at the same moment, \
             somebody deletes that topic, or compaction or retention here deletes some of the \
             last records before the next start. Run one mirror for each topic, and let nobody \
-            else write to the copies before it has ended. \
-            Records that a topic has here when its \
+            else write to the copies before it has ended: the mirror warns of records that come \
+            between its own. Records that a topic has here when its \
             copying begins stay, and the mirror warns of them. If a partition there loses records \
             and uses their offsets again, as after `martlet topic recover`, the mirror says so: \
             the copy keeps them, and gets the new ones, too. A group that had not read the lost \

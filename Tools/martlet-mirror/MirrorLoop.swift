@@ -35,6 +35,7 @@ struct MirrorLoop {
     /// The offsets there at which partitions have just failed in a way that may be final.
     private var failedAt: [PartitionName: Int64] = [:]
     private var tombstones = MissedTombstones()
+    private var otherWriters = OtherWriters()
     private var copiedRecords = 0
     /// How often compaction has put off the end.
     private var extraPasses = 0
@@ -332,9 +333,10 @@ struct MirrorLoop {
             )
             if missed > 0 { tell(.missed(missed), name) }
         case .missed(let count):
+            // The last run may have copied some of them after its last note.
             say(
-                "martlet mirror: \(name) has lost \(Words.count(Int(count), "offset")) there "
-                    + "before they were copied"
+                "martlet mirror: \(name) has lost up to \(Words.count(Int(count), "offset")) "
+                    + "there before they were copied"
             )
         }
     }
@@ -458,6 +460,7 @@ struct MirrorLoop {
         _ found: MirroredTopics.Found
     ) async throws {
         let all = session.progress
+        otherWriters.warnings(all).forEach(say)
         // The gaps are reported first: a run that begins behind this note does not meet them again.
         tombstones.add(all)
         try await tombstones.tell(asking: source)

@@ -1,0 +1,18 @@
+import KafkaClient
+
+/// Finds copies to which somebody else writes while the mirror does.
+struct OtherWriters {
+    private var toldTopics: Set<String> = []
+
+    /// The warnings that are new; each topic gets one in a run.
+    mutating func warnings(_ progress: [PartitionName: CopyProgress]) -> [String] {
+        let topics = Set(progress.filter { !$1.foreign.isEmpty }.keys.map(\.topic))
+        defer { toldTopics.formUnion(topics) }
+        return topics.subtracting(toldTopics).sorted().map { topic in
+            """
+            martlet mirror: warning: somebody else writes to '\(topic)' here. If that is a second \
+            mirror of the same topic, records are copied twice: stop one of the two
+            """
+        }
+    }
+}
