@@ -22,6 +22,7 @@ extension ConsumerGroupCoordinator {
             trustedSince: client.trustedSince
         )
         let offsets = offsets(in: request)
+        let tried = Set(offsets.map { Place(topic: $0.topic, partition: $0.partition) })
         /// Answers for all partitions; `results` has only those that exist, in the same order.
         func respond(_ results: [KafkaError?]) {
             var rest = results[...]
@@ -44,7 +45,6 @@ extension ConsumerGroupCoordinator {
             }
             answer(response)
         }
-        let tried = Set(offsets.map { Place(topic: $0.topic, partition: $0.partition) })
         switch partition(of: request.groupId) {
         case .success(let partition):
             partition.commit(
