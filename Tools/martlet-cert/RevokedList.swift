@@ -6,7 +6,13 @@ enum RevokedList {
     }
 
     /// The serial number that a text begins with, in one spelling.
+    ///
+    /// It takes every spelling that the daemons take: see `SerialNumber.list`.
     static func serial(_ text: some StringProtocol) -> String {
-        text.prefix(while: \.isHexDigit).drop { $0 == "0" }.lowercased()
+        var plain = text.prefix { $0 != "#" }.lowercased().filter { !$0.isWhitespace && $0 != ":" }
+        for prefix in ["serial=", "0x"] where plain.hasPrefix(prefix) {
+            plain.removeFirst(prefix.count)
+        }
+        return String(plain.prefix(while: \.isHexDigit).drop { $0 == "0" })
     }
 }

@@ -101,7 +101,7 @@ struct StoredAuthority {
 
     /// Whether a certificate stands in the list of revoked ones.
     func hasRevoked(_ certificate: Certificate) throws -> Bool {
-        try revoked.split(separator: "\n").contains { $0.hasPrefix(certificate.serial) }
+        try RevokedList.serials(in: revoked).contains(RevokedList.serial(certificate.serial))
     }
 
     /// The list of revoked serial numbers, as the daemons read it.

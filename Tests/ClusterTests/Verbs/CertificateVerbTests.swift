@@ -282,6 +282,25 @@ extension ClusterTests {
             }
         }
 
+        @Test(arguments: ["", "serial=", "0x", " ", "00:"])
+        func `a number that was listed by hand counts as for the daemons`(_ lead: String)
+            async throws
+        {
+            try await onDesk { desk in
+                let etc = try await desk.prepareMachine()
+                let (folder, path) = ("\(desk.store)/machines/b1", "clients/admin/client.crt")
+                try #require(try await desk.cert("install", folder, "--etc", etc).isSuccess)
+                let serial = try desk.certificate(path).serial
+                let line = "\(lead)\(serial.uppercased())\n"
+                try writeFile("\(etc)/tls/client-revoked", line)
+                let again = try await desk.cert("install", folder, "--etc", etc)
+                #expect(again.errors.contains("lists as revoked"), "\(again.report)")
+                try writeFile("\(desk.store)/authorities/clients/revoked", line)
+                _ = try await desk.done("renew")
+                #expect(try desk.certificate(path).serial == serial)
+            }
+        }
+
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
                 let etc = try await desk.prepareMachine()
