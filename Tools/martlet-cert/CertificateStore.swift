@@ -208,7 +208,12 @@ struct CertificateStore {
         // Somebody else may have the key of a revoked certificate, and could use the new one.
         // A renewal also replaces a certificate that cannot be read.
         let isRevoked = try (try? certificate(path)).map(authority.hasRevoked) ?? false
-        let kept = hasNewKey || isRevoked ? nil : try SmallFiles.read(keyPath)
+        var kept = hasNewKey || isRevoked ? nil : try SmallFiles.read(keyPath)
+        if let old = kept.flatMap({ try? PrivateKey(pem: $0) }),
+            try authority.hasRevoked(key: old, of: template.commonName)
+        {
+            kept = nil
+        }
         let key = try certificates(of: keyPath) {
             if let kept { try PrivateKey(pem: kept) } else { try PrivateKey() }
         }

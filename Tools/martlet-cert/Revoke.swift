@@ -21,11 +21,13 @@ struct Revoke: ToolCommand {
     func perform() async throws {
         let store = try CertificateStore(options)
         var unknown: [String] = []
+        var revoked: [(StoredAuthority, owner: String)] = []
         for name in name {
             let found = try [store.clients, store.peers].map { ($0, try $0.issued(to: name)) }
             if found.allSatisfy(\.1.isEmpty) { unknown.append("'\(name)'") }
             for (authority, certificates) in found {
                 try authority.revoke(certificates)
+                if let first = certificates.first { revoked.append((authority, first.owner)) }
                 for certificate in certificates {
                     Terminal.put("revoked \(certificate.serial) of \(certificate.commonName)\n")
                 }
@@ -33,6 +35,7 @@ struct Revoke: ToolCommand {
         }
         // Also if nothing is new: an earlier run may have ended before this.
         try store.spread()
+        try warnOfOthers(revoked)
         if unknown.count < name.count {
             Terminal.put(
                 """
@@ -45,6 +48,20 @@ struct Revoke: ToolCommand {
         guard unknown.isEmpty else {
             let names = "\(unknown.joined(separator: ", ")) \(unknown.count == 1 ? "has" : "have")"
             throw ToolFailure(.refused, "\(names) no certificate that is not revoked")
+        }
+    }
+
+    /// A renewal keeps the key, so one serial number may not shut a thief out.
+    private func warnOfOthers(_ revoked: [(StoredAuthority, owner: String)]) throws {
+        let now = Terminal.wallClockMilliseconds / 1_000
+        let left = try revoked.filter { authority, owner in
+            try authority.issued(to: owner).contains { $0.validity.notAfter >= now }
+        }
+        for owner in Set(left.map(\.owner)).sorted() {
+            Terminal.say(
+                "\(owner) has another certificate that is not revoked, and may be for the same "
+                    + "key. If that key was stolen, revoke by name."
+            )
         }
     }
 }

@@ -92,9 +92,7 @@ struct StoredAuthority {
             let found = try certificates(of: "\(folder)/issued/\(file)") {
                 try Certificate(pem: text)
             }
-            // A subject has room for only the first 64 letters of a machine's name.
-            let owner = found.hosts.first.map(DaemonPlace.canonical) ?? found.commonName
-            let isMeant = name == nil || owner == name || found.serial == serial
+            let isMeant = name == nil || found.owner == name || found.serial == serial
             return try isMeant && !hasRevoked(found) ? found : nil
         }
     }
@@ -102,6 +100,21 @@ struct StoredAuthority {
     /// Whether a certificate stands in the list of revoked ones.
     func hasRevoked(_ certificate: Certificate) throws -> Bool {
         try RevokedList.serials(in: revoked).contains(RevokedList.serial(certificate.serial))
+    }
+
+    /// Whether any revoked certificate is for a key; renewals give one key several.
+    func hasRevoked(key: PrivateKey, of commonName: String) throws -> Bool {
+        let serials = try RevokedList.serials(in: revoked)
+        return try SmallFiles.names(in: "\(folder)/issued").contains { file in
+            let path = "\(folder)/issued/\(file)"
+            guard file.hasSuffix(".crt"), serials.contains(RevokedList.serial(file)),
+                let text = try SmallFiles.read(path)
+            else { return false }
+            return try certificates(of: path) {
+                let found = try Certificate(pem: text)
+                return try found.commonName == commonName && key.fits(found)
+            }
+        }
     }
 
     /// The list of revoked serial numbers, as the daemons read it.
@@ -120,6 +133,11 @@ struct StoredAuthority {
     }
 
     private static let revokedHead = "# Serial numbers of certificates that are refused.\n"
+}
+
+extension Certificate {
+    /// Its machine or client; a subject has room for only the first 64 letters of a machine's name.
+    var owner: String { hosts.first.map(DaemonPlace.canonical) ?? commonName }
 }
 
 /// Turns what is wrong with a certificate into the tool's own failure, which names its place.

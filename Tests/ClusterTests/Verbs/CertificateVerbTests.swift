@@ -301,6 +301,26 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a key is given up also if an earlier certificate of it is revoked`()
+            async throws
+        {
+            try await onDesk { desk in
+                _ = try await desk.done("init", "--client", "app")
+                let first = try desk.certificate("clients/app/client.crt")
+                let path = "\(desk.store)/clients/app/client.key"
+                let stolen = readFile(path)
+                _ = try await desk.done("renew")
+                let one = try await desk.cert("revoke", first.serial, "--out", desk.store)
+                #expect(one.isSuccess && one.errors.contains("app has another"), "\(one.report)")
+                _ = try await desk.done("renew")
+                let new = readFile(path)
+                _ = try await desk.done("renew")
+                #expect(new != stolen && readFile(path) == new)
+                let all = try await desk.cert("revoke", "app", "--out", desk.store)
+                #expect(all.isSuccess && !all.errors.contains("has another"), "\(all.report)")
+            }
+        }
+
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
                 let etc = try await desk.prepareMachine()
