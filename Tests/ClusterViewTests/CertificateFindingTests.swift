@@ -13,6 +13,15 @@ import Testing
         #expect(cutOff == ["1 away", "Broker 2 runs, but is cut off from the cluster."])
     }
 
+    @Test func `a certificate that ends with its authority needs a new authority`() {
+        var daemon = DaemonCertificates(isController: true, id: 1)
+        daemon.certificates = ["peer", "peer_ca"].map {
+            .init(purpose: $0, name: "", issuer: "", serial: "", notAfter: 86_400)
+        }
+        let advice = Finding.endingCertificates(of: [daemon], now: 0).map(\.advice).joined()
+        #expect(advice.contains("Change to a new authority"))
+    }
+
     @Test func `the certificate that ends next is named from 30 days before`() {
         func said(days: Int64...) -> [String] {
             var daemon = DaemonCertificates(isController: true, id: 1)

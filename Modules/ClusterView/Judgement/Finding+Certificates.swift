@@ -14,9 +14,11 @@ extension Finding {
         let ending = all.flatMap { daemon in
             daemon.certificates.filter { soon.contains($0.notAfter) }.map { (daemon, $0) }
         }
-        guard let (daemon, first) = ending.min(by: { $0.1.notAfter < $1.1.notAfter }) else {
-            return []
-        }
+        // No renewal helps a certificate that ends with its authority, so that is named first.
+        let end = ending.map { $0.1.notAfter }.min()
+        let next = ending.filter { $0.1.notAfter == end }
+        let authority = next.first { $0.1.purpose.hasSuffix("_ca") }
+        guard let (daemon, first) = authority ?? next.first else { return [] }
         let owner = "\(daemon.isController ? "controller" : "broker") \(daemon.id)"
         let days = Int((first.notAfter - now) / 86_400)
         let left = days == 0 ? "less than a day" : Words.count(days, "day")
