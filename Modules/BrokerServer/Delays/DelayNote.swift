@@ -166,6 +166,9 @@ extension ByteBuffer {
 /// It has a checksum of its own, so that it can be read without the rest of its entry.
 /// - Shape: CRC-32C of the rest 4, timestamp 8, then a record as it stands in a batch.
 enum StoredMessage {
+    /// What stands before the record.
+    static let headBytes = 12
+
     /// Appends a record; its `timestampDelta` is its whole timestamp.
     static func append(_ record: Record, to bytes: inout [UInt8]) {
         var builder = RecordBatchBuilder(capacity: 256 + (record.value?.count ?? 0))
@@ -182,7 +185,7 @@ enum StoredMessage {
 
     /// Whether the bytes are those that were written.
     static func isWhole(_ bytes: [UInt8]) -> Bool {
-        bytes.count > 12
+        bytes.count > headBytes
             && bytes.withUnsafeBytes {
                 crc32c(UnsafeRawBufferPointer(rebasing: $0[4...]))
                     == UInt32(bigEndian: $0.loadUnaligned(as: UInt32.self))
@@ -191,8 +194,8 @@ enum StoredMessage {
 
     /// The record, whose `timestampDelta` is its whole timestamp; nil if the bytes are none.
     static func record(_ bytes: [UInt8]) -> Record? {
-        guard bytes.count > 12 else { return nil }
-        var records = RecordIterator(Array(bytes[12...]), count: 1)
+        guard bytes.count > headBytes else { return nil }
+        var records = RecordIterator(Array(bytes[headBytes...]), count: 1)
         var record = records.next()
         record?.timestampDelta = bytes.withUnsafeBytes {
             Int64(bigEndian: $0.loadUnaligned(fromByteOffset: 4, as: Int64.self))

@@ -89,7 +89,7 @@ struct DelayRules: Equatable, Sendable {
             let most = min(bytesMax, Self.messageBytesMax)
             var record = try Self.record(in: bytes, headerCount, step.offsetDelta, bytesMax: most)
             record.timestampDelta = timestamp
-            try hold(record, in: &held, bytesMax: most)
+            try hold(record, in: &held, bytesMax: bytesMax)
         }
         held.isAll = plain.count == 0
         return held.note.steps.isEmpty ? nil : (held, plain)
@@ -166,8 +166,15 @@ struct DelayRules: Equatable, Sendable {
             let start = held.bytes.count
             StoredMessage.append(record, to: &held.bytes)
             let length = held.bytes.count - start
-            guard length <= bytesMax else {
-                let reason = "a message that is to wait has \(length) bytes, more than \(bytesMax)"
+            let most = min(bytesMax, Self.messageBytesMax)
+            guard length <= most else {
+                let reason = "a message that is to wait has \(length) bytes, more than \(most)"
+                throw ProduceRefusal(.messageTooLarge, reason, record: record.offsetDelta)
+            }
+            // A batch above the topic's limit would stop a mirror, whose copy has the same limit.
+            let size = DueMessageWriter.batchSize(of: record, storedLength: length)
+            guard kind == .dead || size <= bytesMax else {
+                let reason = "when it is due, the message has \(size) bytes, more than \(bytesMax)"
                 throw ProduceRefusal(.messageTooLarge, reason, record: record.offsetDelta)
             }
             held.note.steps.append(.add(kind, due: due, name: name, length: length))
@@ -208,6 +215,11 @@ struct PlainRecords {
 extension Record.Header {
     /// Whether a client asks the broker for something by it.
     var isRequest: Bool { MartletHeader.requests.contains(where: isNamed) }
+
+    /// Whether a message that has waited still has it when consumers get it.
+    ///
+    /// If a client copies the message to another topic, it must not be delayed again.
+    var isDelivered: Bool { !isRequest && !isNamed(MartletHeader.dueAt) }
 }
 
 extension DelayRules {

@@ -218,18 +218,14 @@ extension DueMessageWriter {
     /// The batch in which consumers get messages.
     ///
     /// They have the time of this moment: with their own, retention might delete them at once.
-    private static func batch(of found: [ReadMessage], _ rules: RecordRules, now: Int64) -> [UInt8]
-    {
+    static func batch(of found: [ReadMessage], _ rules: RecordRules, now: Int64) -> [UInt8] {
         var builder = RecordBatchBuilder(
             capacity: found.reduce(64) { $0 + $1.length + recordBytesMore }
         )
         if rules.usesAppendTime { builder.attributes = .logAppendTime }
         for one in found {
             let record = one.record
-            // If a client copies the message to another topic, it must not be delayed again.
-            var headers = record.headers.filter {
-                !$0.isRequest && !$0.isNamed(MartletHeader.dueAt)
-            }
+            var headers = record.headers.filter(\.isDelivered)
             headers.append(Record.Header(name: MartletHeader.dueAt, text: "\(one.due)"))
             builder.append(key: record.key, value: record.value, headers: headers, timestamp: now)
         }
@@ -238,6 +234,17 @@ extension DueMessageWriter {
             try codec.compress($0, level: level(for: codec, wanted: rules.compressionLevel))
         }
         return packed ?? builder.build()
+    }
+
+    /// The size of an uncompressed batch with only this message, or a few bytes more.
+    static func batchSize(of record: Record, storedLength: Int) -> Int {
+        // A header has two lengths, and a time 13 digits. The record's length may grow by a byte.
+        let added = 2 + MartletHeader.dueAt.utf8.count + 13 + 1
+        var size = RecordBatchHeader.size + storedLength - StoredMessage.headBytes + added
+        for header in record.headers where !header.isDelivered {
+            size -= 2 + header.key.count + (header.value?.count ?? 0)
+        }
+        return size
     }
 
     /// The topic's level, or nil for the default if it may be slow: due messages are compressed by

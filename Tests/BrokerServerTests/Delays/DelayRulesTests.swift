@@ -109,6 +109,22 @@ import Testing
         #expect(refusal?.error == .messageTooLarge)
     }
 
+    @Test(arguments: ["martlet-delay", "martlet-retry", "martlet-prepare"])
+    func `the largest message that is taken fits its topic when it is due`(header: String) throws {
+        var largest: [UInt8] = []
+        for count in 9_700...10_000 {
+            let record = SampleRecord(String(repeating: "a", count: count), [header: "1"])
+            guard case .success(let admitted) = try admit(SampleRecord.batch([record])) else {
+                break
+            }
+            largest = admitted.held?.records.bytes ?? []
+        }
+        let held = HeldMessage(id: 1, .delayed, due: now, entry: 1, position: 0, length: 0)
+        let read = ReadMessage(message: held, bytes: largest)
+        let size = DueMessageWriter.batch(of: [read], RecordRules(), now: now).count
+        #expect((9_998...10_000).contains(size))
+    }
+
     @Test func `headers and histories without end are not read into memory`() throws {
         var many = SampleRecord("a", ["martlet-due-at": "1"])
         for number in 0..<DelayRules.headersMax { many.headers["\(number)"] = "" }
