@@ -118,12 +118,14 @@ final class RecordWriter {
         }
     }
 
-    /// A key that no other dead letter has; `martlet dead-letters retry` knows its beginning.
+    /// A key for the letters of one message; `martlet dead-letters retry` knows its beginning.
+    ///
+    /// It has the message's time, since a topic that is made again uses the same ids and offsets.
     private static func key(ofLetter record: Record) -> [UInt8] {
         let parts = [
             MartletHeader.deadLetterTopic, MartletHeader.deadLetterPartition,
             MartletHeader.deadLetterID, MartletHeader.deadLetterOffset,
-            MartletHeader.deadLetterGroup,
+            MartletHeader.deadLetterGroup, MartletHeader.deadLetterTimestamp,
         ].compactMap { record.headers.text(of: $0) }
         return Array((["martlet-no-key"] + parts).joined(separator: "/").utf8)
     }

@@ -403,7 +403,7 @@ import Testing
         _ = try await ServingTests.produce(client, "t", ByteBuffer(bytes: builder.build()))
         let keys = try await read(3, of: "dead", client).compactMap(\.key)
         #expect(Set(keys).count == 3 && keys.last == "own")
-        #expect(keys.first?.hasPrefix("martlet-no-key/t/0/") == true)
+        #expect(keys.count { $0.hasPrefix("martlet-no-key/t/0/") && $0.hasSuffix("/1") } == 2)
         try await broker.stop()
     }
 
