@@ -66,7 +66,13 @@ public struct LeaderHistory: Sendable {
         for (place, leader) in ordered.enumerated() {
             let known = place > 0 ? ordered[place - 1] : nil
             let before = Self.leader(before: leader, known: known, nodes: nodes)
-            let cause = MoveCause(from: before, to: leader, group: group ?? 0, nodes: nodes)
+            let cause = MoveCause(
+                from: before,
+                to: leader,
+                group: group ?? 0,
+                nodes: nodes,
+                ledAllAlong: known == nil
+            )
             moves.append(cause.moveWithoutJournal ?? cause.move)
         }
         self.group = group

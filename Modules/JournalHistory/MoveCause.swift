@@ -9,6 +9,8 @@ struct MoveCause {
     private let to: LeaderHistory.Leader
     private let group: UInt64
     private let nodes: NodeJournals
+    /// Whether the earlier leader has led since before its first entry.
+    private let ledAllAlong: Bool
 
     /// How far back to look for the reason; 2 minutes.
     private static let lookBack: Int64 = 120_000_000
@@ -25,12 +27,14 @@ struct MoveCause {
         from: LeaderHistory.Leader?,
         to: LeaderHistory.Leader,
         group: UInt64,
-        nodes: NodeJournals
+        nodes: NodeJournals,
+        ledAllAlong: Bool = false
     ) {
         self.from = from
         self.to = to
         self.group = group
         self.nodes = nodes
+        self.ledAllAlong = ledAllAlong
     }
 
     var move: LeaderHistory.Move {
@@ -87,6 +91,7 @@ struct MoveCause {
                     : "what came before is not in these journals"
             )
         }
+        if reason != "handover", let outage = outage(from) { return outage }
         if from.node == to.node, reason != "handover" { return ownReturn(from) }
         switch reason {
         case "handover": return handover(from)
@@ -96,6 +101,46 @@ struct MoveCause {
             if let end = processEnd(from) { return end }
             return Finding(text: "the members did not know \(name(from)), as after a restart")
         }
+    }
+
+    // MARK: Long without a leader
+
+    /// Why a term has ended long before the next election, as it does when no majority is left.
+    ///
+    /// What happens near such an election is the cure, and not the cause.
+    private func outage(_ from: LeaderHistory.Leader) -> Finding? {
+        guard from.term > 0 || ledAllAlong, followsDirectly, from.entry.time < to.entry.time
+        else { return nil }
+        let all = nodes.entries(of: from.node, from.entry.time...to.entry.time)
+        guard let first = all.first else { return nil }
+        let place = all.firstIndex { entry in
+            if entry.fields["_BOOT_ID"] != first.fields["_BOOT_ID"] { return true }
+            if entry.isOfManager { return entry.message.contains("Main process exited") }
+            if entry.isEvent(.leaderLost) { return entry.group == group }
+            // A process that has started since then is not the one that led.
+            if from.term == 0, entry.isEvent(.daemonReady) { return true }
+            return entry.ends(writerOf: entry) || !(first.isOfManager || entry.hasWriter(of: first))
+        }
+        guard let place, all[place].host == first.host else { return nil }
+        let end = all[place]
+        guard end.fields["_BOOT_ID"] == first.fields["_BOOT_ID"] else {
+            return reboot(from, between: all[place - 1], and: end)
+        }
+        guard end.time < to.entry.time - Self.electionTimeMax else { return nil }
+        if end.isEvent(.leaderLost) {
+            guard end.fields["MARTLET_REASON"] == "no-quorum" else { return nil }
+            let text = "\(name(from)) heard no majority any more, and stepped down"
+            return Finding(text: text, evidence: [end], end: end.time)
+        }
+        let near = all[...place].filter { $0.time >= end.time - Self.lookBack }
+        return processEnd(from, in: near) ?? stopped(from, in: near)
+    }
+
+    /// Whether it is known that nobody led in between; that one's journal may be missing.
+    private var followsDirectly: Bool {
+        guard let from else { return false }
+        let named = to.entry.number("MARTLET_FORMER_LEADER")
+        return from.term + 1 == to.term || named == Int64(from.node)
     }
 
     // MARK: Handed over
@@ -153,8 +198,8 @@ struct MoveCause {
     }
 
     /// The earlier leader was stopped properly, but nobody could take over in time.
-    private func stopped(_ from: LeaderHistory.Leader) -> Finding? {
-        let near = former(from).filter { $0.time <= to.entry.time + Self.skew }
+    private func stopped(_ from: LeaderHistory.Leader, in near: [JournalEntry]? = nil) -> Finding? {
+        let near = near ?? former(from).filter { $0.time <= to.entry.time + Self.skew }
         guard let stop = near.last(where: { $0.isEvent(.daemonStopping) }) else { return nil }
         let end = near.last { $0.isEvent(.daemonStopped) && $0.time >= stop.time }
         return Finding(
@@ -165,8 +210,11 @@ struct MoveCause {
     }
 
     /// The end of the earlier leader's process, as the service manager or the daemon logged it.
-    private func processEnd(_ from: LeaderHistory.Leader) -> Finding? {
-        let near = former(from).filter { $0.time <= to.entry.time + Self.skew }
+    private func processEnd(
+        _ from: LeaderHistory.Leader,
+        in near: [JournalEntry]? = nil
+    ) -> Finding? {
+        let near = near ?? former(from).filter { $0.time <= to.entry.time + Self.skew }
         let failed = near.last { $0.isEvent(.daemonFailed) || $0.isEvent(.storageFailed) }
         if let failed {
             return Finding(
@@ -237,7 +285,15 @@ struct MoveCause {
             let after = nodes.next(of: from.node, after: before.time),
             let boot = before.fields["_BOOT_ID"], after.fields["_BOOT_ID"] != boot
         else { return nil }
-        return Finding(
+        return reboot(from, between: before, and: after)
+    }
+
+    private func reboot(
+        _ from: LeaderHistory.Leader,
+        between before: JournalEntry,
+        and after: JournalEntry
+    ) -> Finding {
+        Finding(
             text: "the machine of \(name(from)) went down without a reason, and was booted again",
             evidence: [before, after],
             end: endTime(after: before)

@@ -138,6 +138,37 @@ private struct Journals {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `the beginning of a long outage is its cause`(knowsElection: Bool) throws {
+        var journals = Journals()
+        if knowsElection { journals.leads(2, 10, term: 3, "no-leader") }
+        journals.manager(2, 100, "brokerd.service: Main process exited, code=killed, status=9/KILL")
+        journals.process[2] = 200
+        journals.broker(2, 690, "brokerd failed: a wrong setting", .daemonFailed)
+        journals.leads(3, 700, term: 4, "leader-gone", after: 2)
+        let move = try #require(journals.history().moves.last)
+        #expect(move.cause == "broker 2 was killed (signal KILL)")
+        #expect(move.leaderless == 600_000_000)
+    }
+
+    @Test func `a restart during an outage is not its cause`() throws {
+        let move = try second("no-leader") {
+            $0.loses(2, 20, term: 3, "no-quorum")
+            $0.manager(2, 98, "brokerd.service: Main process exited, code=killed, status=9/KILL")
+        }
+        #expect(move.cause == "broker 2 heard no majority any more, and stepped down")
+        #expect(move.leaderless == 80_000_000)
+    }
+
+    @Test func `a machine that went down may be back before the election`() throws {
+        let move = try second("leader-silent") {
+            $0.boot[2] = 2
+            $0.broker(2, 99, "brokerd is ready", .daemonReady)
+        }
+        #expect(move.cause.hasPrefix("the machine of broker 2 went down"))
+        #expect(move.leaderless == nil)
+    }
+
     @Test func `a later stop is not the cause`() throws {
         let move = try second("handover") {
             $0.broker(2, 110, "brokerd stops: SIGTERM", .daemonStopping)
