@@ -43,7 +43,13 @@ struct MoveCause {
         if let lost, !evidence.contains(lost) { evidence.append(lost) }
         evidence.sort { $0.time < $1.time }
         evidence.append(to.entry)
-        let end = found.end ?? lost?.time
+        var end = found.end ?? lost?.time
+        // Unless the majority was lost, a successor may have led for most of a long time.
+        if let time = end, !followsDirectly, time < to.entry.time - Self.electionTimeMax,
+            let lost, lost.fields["MARTLET_REASON"] != "no-quorum"
+        {
+            end = nil
+        }
         return LeaderHistory.Move(
             from: from,
             to: to,

@@ -169,6 +169,15 @@ private struct Journals {
         #expect(move.leaderless == nil)
     }
 
+    @Test func `terms that no journal knows are no time without a leader`() throws {
+        var journals = Journals()
+        journals.leads(1, 10, term: 3, "no-leader")
+        journals.loses(1, 20, term: 4, "handover")
+        journals.leads(1, 5_000, term: 5, "no-leader")
+        let move = try #require(journals.history().moves.last)
+        #expect(move.leaderless == nil)
+    }
+
     @Test func `a later stop is not the cause`() throws {
         let move = try second("handover") {
             $0.broker(2, 110, "brokerd stops: SIGTERM", .daemonStopping)
