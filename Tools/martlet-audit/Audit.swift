@@ -48,8 +48,10 @@ struct Audit: ToolCommand {
 
     func perform() async throws {
         let start = start ?? 0
+        // A file is read whole, so its oldest lines have to be compared, too.
+        let oldest = journals.file.isEmpty ? start : 0
         // First: what happens afterwards is in the journals, and not yet known here.
-        let (known, hosts) = await ask(since: start)
+        let (known, hosts) = await ask(since: oldest)
         let trail = AuditTrail(
             try journals.read(for: "martlet audit", orMachines: hosts),
             known: known,

@@ -201,6 +201,12 @@ extension ClusterTests {
                     #expect(audit.output.contains("MISSING"))
                     let other = try await run("audit", "--file", "/dev/null", "--user", "alice")
                     #expect(other.isSuccess && !other.output.contains("Created"), "\(other.report)")
+                    // The lines of a file are compared, however long before --since they lie.
+                    let path = "\(cluster.directory)/forged"
+                    let lines = (1...500).map { "__REALTIME_TIMESTAMP=1\nMARTLET_CHANGE=\($0)\n\n" }
+                    try writeFile(path, lines.joined())
+                    let old = try await run("audit", "--file", path, "--since", "@9999999999")
+                    #expect(old.output.contains("ALTERED"), "\(old.report)")
                     return
                 }
                 Issue.record("the controllers keep no changes")
