@@ -287,7 +287,7 @@ let verbs: [Target] = [
     verb("user", ["KafkaClient", "Model"]),
     verb("topic", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
     verb("group", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
-    verb("dead-letters", ["KafkaClient", "KafkaProtocol", "Model", "RecordBatch"]),
+    verb("dead-letters", ["Compression", "KafkaClient", "KafkaProtocol", "Model", "RecordBatch"]),
     verb("txn", ["KafkaClient", "Model"]),
     verb("delayed", ["KafkaClient", "Model"]),
     verb(

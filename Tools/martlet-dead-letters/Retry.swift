@@ -1,4 +1,5 @@
 import ArgumentParser
+import Compression
 import KafkaClient
 import KafkaProtocol
 import Model
@@ -213,6 +214,8 @@ private final class LetterSender {
     private let client: ClusterClient
     private let target: String?
     private let producer: Producer
+    /// For messages that fit into their topic only if they are compressed.
+    private var compressingProducer: Producer?
     private let failures: Failures
     private var partitionCounts: [String: Int32] = [:]
     /// Topics that letters come from and that do not exist.
@@ -223,12 +226,20 @@ private final class LetterSender {
     /// - Parameter target: nil for the topics that the letters come from.
     init(_ client: ClusterClient, to target: String?) async {
         let failures = Failures()
+        producer = await Self.makeProducer(client, codec: .none, failures)
+        (self.client, self.target, self.failures) = (client, target, failures)
+    }
+
+    private static func makeProducer(
+        _ client: ClusterClient,
+        codec: CompressionCodec,
+        _ failures: Failures
+    ) async -> Producer {
         var options = ProducerOptions()
-        options.deliveryTimeout = client.options.deadline
-        producer = await Producer(client, options: options) { _, report in
+        (options.deliveryTimeout, options.codec) = (client.options.deadline, codec)
+        return await Producer(client, options: options) { _, report in
             if report.error != nil { failures.reports.withLock { $0.append(report) } }
         }
-        (self.client, self.target, self.failures) = (client, target, failures)
     }
 
     /// Whether a letter would be written to a partition that was not tried yet.
@@ -267,19 +278,35 @@ private final class LetterSender {
                 )
             )
         }
-        let refused = try await write(records)
+        let refused = try await write(records, by: producer)
         for record in records { tried.insert(record.partition) }
         // One record spoils its whole batch, so each of them is tried alone.
         for record in records where refused[record.tag] != nil {
-            guard let error = try await write([record])[record.tag] else { continue }
+            guard let error = try await writeAlone(record) else { continue }
             let place = letters[Int(record.tag)].place
             Terminal.say("\(place) is refused by '\(record.partition.topic)': \(error)")
             refusedCount += 1
         }
     }
 
+    /// Writes one record, compressed if it is too large otherwise; returns why it is refused.
+    private func writeAlone(_ record: OutgoingRecord) async throws -> KafkaClientError? {
+        let error = try await write([record], by: producer)[record.tag]
+        guard case .refused(.messageTooLarge, _) = error else { return error }
+        // Consumers can read gzip without a further library.
+        let compressing =
+            if let compressingProducer { compressingProducer } else {
+                await Self.makeProducer(client, codec: .gzip, failures)
+            }
+        compressingProducer = compressing
+        return try await write([record], by: compressing)[record.tag]
+    }
+
     /// Writes and counts records, and returns those that are refused for their content, by tag.
-    private func write(_ records: [OutgoingRecord]) async throws -> [UInt64: KafkaClientError] {
+    private func write(
+        _ records: [OutgoingRecord],
+        by producer: Producer
+    ) async throws -> [UInt64: KafkaClientError] {
         try await producer.send(records)
         await producer.flush()
         let reports = failures.reports.withLock { reports in
@@ -329,6 +356,7 @@ private final class LetterSender {
     /// Ends the producer, and says what it has written.
     func close() async {
         await producer.close()
+        await compressingProducer?.close()
         for (topic, count) in counts.sorted(by: { $0.key < $1.key }) {
             Terminal.say("\(Words.count(count, "dead letter")) sent back to '\(topic)'")
         }

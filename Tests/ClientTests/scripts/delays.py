@@ -1,6 +1,7 @@
 """Delays, retries and half messages, from libraries that know nothing of them."""
 
 import pathlib
+import random
 import re
 import subprocess
 import time
@@ -160,10 +161,10 @@ def letters(bootstrap, topic, dead_letters, delayed):
     equal(store.read()[0], b"half", "the first letter")
     history = {"reason": "failed", "topic": topic, "partition": "0"}
     headers = {f"martlet-dead-letter-{name}": text for name, text in history.items()}
-    store.write((b"x" * 3000, headers), (b"small", headers))
+    store.write((random.Random(1).randbytes(3000), headers), (b"x" * 3000, headers), (b"small", headers))
     said = tool(dead_letters, "retry", dead, "--all", status=1)
-    says(said, "is refused by", "1 dead letter sent back", "left out", "martlet dead-letters retry: 1 dead")
-    equal(client.read()[0], b"small", "what was sent back")
+    says(said, "is refused by", "2 dead letters sent back", "left out", "martlet dead-letters retry: 1 dead")
+    equal({client.read()[0], client.read()[0]}, {b"x" * 3000, b"small"}, "what fits, compressed or not")
     listed = tool(dead_letters, "list", dead)
     expect("order-7" in listed and "failed" not in listed, f"only the half message waits: {listed}")
     says(tool(dead_letters, "retry", dead, "--all", "--commit-half-messages"), "sent back")
