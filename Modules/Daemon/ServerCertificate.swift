@@ -32,6 +32,9 @@ extension DaemonSettings {
 
     /// Looks at what only a start would find otherwise: ports, networks, rules and certificates.
     func validate() throws(DaemonFailure) {
+        guard !dataDirectory.isEmpty else {
+            throw DaemonFailure(status: .config, reason: "data_directory is empty: name a folder")
+        }
         if let listenerConflict { throw DaemonFailure(status: .config, reason: listenerConflict) }
         _ = try PeerAccess(peers)
         _ = try readPrincipalRules()

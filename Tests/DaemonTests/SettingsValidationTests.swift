@@ -1,0 +1,15 @@
+import Settings
+import Testing
+
+@testable import Daemon
+
+/// What `--check-config` finds in settings that can be read.
+@Suite struct SettingsValidationTests {
+    @Test(arguments: ["data_directory: \"\"", "listeners:\n  http: 127.0.0.1:9190"])
+    func `what would end a start is refused`(mistake: String) throws {
+        let sound = "controller_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
+        try ControllerSettings.parse(sound).validate()
+        let settings = try ControllerSettings.parse(sound + mistake)
+        #expect(throws: DaemonFailure.self) { try settings.validate() }
+    }
+}
