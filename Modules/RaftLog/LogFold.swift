@@ -70,6 +70,8 @@ struct LogFold {
     private(set) var tombstones: [GroupIdentity]
     /// Whether the record that created a group may be missing.
     private(set) var mayLackGroups = false
+    /// Whether any record may be missing, also of a group whose end is certain again.
+    private(set) var mayLackRecords = false
     private var hasUncertain = false
     /// More entries of one group than this cannot be missing.
     private let missingMax: UInt64
@@ -148,7 +150,7 @@ struct LogFold {
 
     /// Frames are missing that nobody tells of.
     private mutating func doubtAll() {
-        (hasUncertain, mayLackGroups) = (true, true)
+        (hasUncertain, mayLackGroups, mayLackRecords) = (true, true, true)
         for group in groups.keys { groups[group]?.isUncertain = true }
     }
 
@@ -158,6 +160,7 @@ struct LogFold {
         case .tail: break
         case .unreadable: doubtAll()
         case .lost:
+            mayLackRecords = true
             // Unlike above, a folder that no record knows still stops the start.
             for group in groups.keys { groups[group]?.isUncertain = true }
             // Even an only controller must not go on: the brokers know what it has lost.

@@ -2,7 +2,7 @@ import Disk
 import Model
 import Raft
 
-// The lost end of a write-ahead log may have said that a log begins later. The files before that
+// Lost frames of a write-ahead log may have said that a log begins later. The files before that
 // place are gone, so the log cannot begin where it did. An only copy finds the place by its files.
 extension Recovery {
     /// Lets an only copy begin where it was last cleaned or trimmed; no file is changed.
@@ -56,6 +56,14 @@ extension FoldedGroup {
     fileprivate mutating func begin(at place: LogPoint, hasBase: Bool) {
         if place.index > state.end.index { (state.end, state.terms) = (place, TermRuns()) }
         take(.prefixTruncated(place, hasBase: hasBase))
+        // Lost entries all have the first offset of their run, which may have begun earlier.
+        for number in entries.prefix(while: { $0.row.flags.contains(.lost) }).indices {
+            let row = entries[number].row
+            guard row.baseOffset < place.nextOffset else { break }
+            let count = row.nextOffset.rawValue - place.nextOffset.rawValue
+            entries[number].row.baseOffset = place.nextOffset
+            entries[number].row.offsetCount = Int32(clamping: max(0, count))
+        }
         state.hardState.term = max(state.hardState.term, place.term)
         state.hardState.commit = max(state.hardState.commit, place.index)
     }

@@ -132,7 +132,7 @@ struct Recovery {
         try makeRoom(for: payloads, &scanner, from: checkpoint.replayFrom)
         for group in fold.groups.keys.sorted() {
             guard var folded = fold.groups[group] else { continue }
-            if case .lost = end { try findBeginning(of: &folded) }
+            if fold.mayLackRecords { try findBeginning(of: &folded) }
             recovered.stores[group] = try restore(folded, scanner.files, of: payloads)
             if recovered.stores.count % 100 == 0 {
                 progress.note("recovered \(recovered.stores.count) of \(fold.groups.count) groups")

@@ -43,6 +43,26 @@ import Testing
         #expect(try Harness(again.files, options: again.options).readRecords() == all)
     }
 
+    @Test(arguments: [0, 2])
+    func `cleaned records outlive damaged frames in the middle`(laterSegments: Int) throws {
+        let (harness, log) = try begun()
+        let path = try #require(harness.directory.writer.current).file.path
+        let first = Int(harness.directory.writer.position)
+        try harness.fillKeyed(segments: laterSegments, from: 2, log)
+        try #require(try harness.clean() != nil)
+        try harness.fillKeyed(segments: 1, from: 4, log)
+        let end = Int(harness.directory.writer.position)
+        try harness.fillKeyed(segments: 1, from: 5, log)
+        let all = try harness.readRecords()
+        harness.files.restart(after: .nothing)
+        for position in stride(from: first, to: end, by: WALFormat.blockBytes) {
+            try #require(harness.files.flipBit(of: path, at: position * 8))
+        }
+        let again = try Harness(harness.files, options: harness.options)
+        try #require(again.groups[1001]?.isSuspect == false)
+        #expect(try again.readRecords() == all)
+    }
+
     @Test func `an only copy begins behind the segments that were removed`() throws {
         let (harness, _) = try begun()
         try StatePointTests.trim(harness, below: 6)
