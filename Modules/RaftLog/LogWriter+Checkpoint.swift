@@ -1,10 +1,25 @@
 import Disk
 import Model
+import Raft
 import Synchronization
 
 /// What is done on the background thread.
 struct BackgroundStep: Sendable {
     let run: @Sendable () throws(DiskError) -> Void
+}
+
+extension LogWriter.FramedPart {
+    /// Whether a checkpoint has to follow; asked before the records are applied.
+    ///
+    /// What replaces a log leaves its files to the next checkpoint. And an only copy goes on after
+    /// frames were lost: so frames alone must not say that it has got other voters.
+    var needsCheckpoint: Bool {
+        records.contains { record in
+            guard case .configuration(let members, _) = record else { return record.replacesLog }
+            return store.state.hasNoOtherVoter
+                && members.voters.contains { $0 != store.identity.node }
+        }
+    }
 }
 
 extension LogWriter {
@@ -76,7 +91,7 @@ extension LogWriter {
             return
         }
         checkpointSequence += 1
-        (referencedBytes, hasOldLogs) = (0, false)
+        (referencedBytes, owesCheckpoint) = (0, false)
         let isLast = closing != nil && backlog.isEmpty && queue.withLock { $0.items.isEmpty }
         // Whatever may still come goes into the next file. So the next start finds no place where a
         // bad sector could hide a frame.

@@ -35,8 +35,7 @@ extension LogWriter {
             }
         }
         if !frame.isEmpty, try !write(to: file) { return false }
-        // What replaces a log leaves its files to the next checkpoint.
-        for part in framed where part.records.contains(where: \.replacesLog) { hasOldLogs = true }
+        for part in framed where part.needsCheckpoint { owesCheckpoint = true }
         referencedBytes += references.bytes
         try applyFrame()
         frame.reset()
@@ -44,7 +43,7 @@ extension LogWriter {
         let dirtyFileCount = segmentBacklog.withLock { $0.dirtyFileCount }
         // References take little of the write-ahead log: it alone would let them become too many.
         let isLong = referencedBytes > options.walFileBytes * options.walFilesMax
-        if dirtyFileCount > options.dirtyFilesMax || isLong || hasOldLogs { beginCheckpoint() }
+        if dirtyFileCount > options.dirtyFilesMax || isLong || owesCheckpoint { beginCheckpoint() }
         return !shortage.contains(.log)
     }
 

@@ -32,7 +32,7 @@ extension LogWriter {
         // Deletions and the like come from elsewhere than what is settled at a tick.
         if hasSeal { try keepSeal() } else { settle() }
         makeFileKnown()
-        if hasOldLogs, closing == nil { beginCheckpoint() }
+        if owesCheckpoint, closing == nil { beginCheckpoint() }
         tellRoomForRecords()
         let reused = segments.reused
         if !reused.isEmpty { backgroundStep { () throws(DiskError) in try reused.makeRoom() } }

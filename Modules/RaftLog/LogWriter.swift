@@ -159,9 +159,8 @@ final class LogWriter: @unchecked Sendable {
     var tombstones: [GroupIdentity] = []
     var checkpointSequence: UInt64
     var isCheckpointing = false
-    /// Whether snapshots have replaced logs since the last checkpoint began: their files need the
-    /// next one.
-    var hasOldLogs = false
+    /// Whether a change since the last checkpoint began needs the next one soon.
+    var owesCheckpoint = false
     /// Whether the next start would not notice that the newest file is gone: no checkpoint points
     /// into it yet.
     var isFileUnknown = false

@@ -53,6 +53,17 @@ import Testing
         }
     }
 
+    @Test func `a copy that has got other voters does not go on alone`() throws {
+        let harness = try live(stopped(), entries: 1)
+        let log = try #require(harness.groups[1001])
+        let voters = ConfState(voters: Harness.identity(1001).members.map(\.node))
+        try harness.submit([log.prepare(configuration: voters, at: log.lastIndex)])
+        let path = try #require(harness.directory.writer.current).file.path
+        harness.files.restart(after: .nothing)
+        try harness.files.remove(path)
+        #expect(try Harness(harness.files).groups[1001]?.isSuspect == true)
+    }
+
     /// Begins a file that gets no checkpoint at once, as under heavy load, and lets a second pass.
     ///
     /// - Parameter isLate: whether a checkpoint has freed all files before; else one is under way.
