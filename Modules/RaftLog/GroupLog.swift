@@ -92,7 +92,8 @@ public final class GroupLog {
         suspicion = state.suspicion
         start = state.start
         base = store.bases.current
-        end = state.end
+        // A suspect log may have heard of a new beginning, but not of the entries up to it.
+        end = state.end.index < state.start.index ? state.start : state.end
         terms = state.terms
         hardState = state.hardState
         // What a snapshot or the members include is committed, whether or not that was stored.
@@ -104,9 +105,9 @@ public final class GroupLog {
             hardState.commit = min(hardState.commit, max(start.index, end.index))
         }
         applied = hardState.commit
-        durable = state.end.index
+        durable = end.index
         damagedEntries = store.damagedEntries
-        tail = TailEntries(after: state.end.index)
+        tail = TailEntries(after: end.index)
         link.owner = self
     }
 

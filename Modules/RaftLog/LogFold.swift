@@ -185,6 +185,10 @@ extension FoldedGroup {
         state.apply(record)
         switch record {
         case .prefixTruncated(let point, _):
+            // The entries up to there were in missing frames, and need no places any more.
+            if isUncertain, isSoleVoter, point.index > state.end.index {
+                (state.end, state.terms) = (point, TermRuns())
+            }
             entries.removeAll { $0.row.index <= point.index }
             trusted = max(trusted, point.index)
         case .snapshot(let mark) where mark.replacesLog:

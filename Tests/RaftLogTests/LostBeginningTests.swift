@@ -63,6 +63,32 @@ import Testing
         #expect(try again.readRecords() == all)
     }
 
+    @Test(arguments: [true, false])
+    func `a log does not end before its beginning`(isAlone: Bool) throws {
+        let (harness, log) = try begun(isAlone: isAlone)
+        let path = try #require(harness.directory.writer.current).file.path
+        let first = Int(harness.directory.writer.position)
+        try harness.fillKeyed(segments: 2, from: 2, log)
+        try #require(try harness.clean() != nil)
+        // The frame here repeats the new beginning.
+        let end = Int(harness.directory.writer.position)
+        try harness.fillKeyed(segments: 1, from: 4, log)
+        let all = try harness.readRecords()
+        harness.files.restart(after: .nothing)
+        for position in stride(from: first, to: end, by: WALFormat.blockBytes) {
+            try #require(harness.files.flipBit(of: path, at: position * 8))
+        }
+        for _ in 1...2 {
+            let again = try Harness(harness.files, options: harness.options)
+            let found = try #require(again.groups[1001])
+            try #require(found.isSuspect == !isAlone)
+            #expect(found.firstIndex <= found.lastIndex + 1)
+            #expect(found.initialState.0.commit <= found.lastIndex)
+            if isAlone { #expect(try again.readRecords() == all) }
+            again.files.restart(after: .everythingUnsynced)
+        }
+    }
+
     @Test func `an only copy begins behind the segments that were removed`() throws {
         let (harness, _) = try begun()
         try StatePointTests.trim(harness, below: 6)
