@@ -171,6 +171,8 @@ extension ClassicGroup {
         guard let instanceID else { return index(of: memberID) == nil ? .unknownMemberID : nil }
         guard let member = index(ofInstance: instanceID) else { return .unknownMemberID }
         guard members[member].id != memberID else { return nil }
+        // librdkafka forgets its id when its session runs out, and still sends waiting commits.
+        guard !memberID.isEmpty else { return .unknownMemberID }
         // An id that was given during a rebalance is stored only at its end, which the former
         // coordinator may not have reached. A fenced client gives up; this one joins again.
         guard let stored = members[member].storedGeneration, generation ?? .max > stored else {

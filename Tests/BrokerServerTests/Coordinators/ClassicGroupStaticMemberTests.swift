@@ -56,6 +56,13 @@ struct ClassicGroupStaticMemberTests {
         #expect(driver.joins[again]?.generation == 3)
     }
 
+    @Test func `a static member that has forgotten its id is not fenced`() {
+        var (driver, _, _) = stable()
+        #expect(driver.group.validate("", instanceID: "b", generation: 2) == .unknownMemberID)
+        let again = driver.join(driver.request(instance: "b"))
+        #expect(driver.joins[again]?.generation == 2)
+    }
+
     @Test func `the former holder of a static place is fenced`() {
         var (driver, _, b) = stable()
         driver.join(driver.request(instance: "b"))

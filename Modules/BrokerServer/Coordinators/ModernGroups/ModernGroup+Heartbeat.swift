@@ -293,6 +293,8 @@ extension ModernGroup {
     func validate(_ memberID: String, instanceID: String?) -> KafkaError? {
         guard let instanceID else { return members[memberID] == nil ? .unknownMemberID : nil }
         guard let holder = instances[instanceID] else { return .unknownMemberID }
+        // A classic member that has forgotten its id must join again; a fenced one would give up.
+        guard !memberID.isEmpty else { return .unknownMemberID }
         return holder == memberID ? nil : .fencedInstanceID
     }
 }

@@ -94,6 +94,7 @@ import Testing
         #expect(driver.group?.epoch == epoch && driver.group?.members.count == 2)
         let old = MemberHeartbeat(memberID: "a", epoch: 2, instanceID: "one")
         #expect(driver.error(old) == .fencedInstanceID)
+        #expect(driver.group?.validate("", instanceID: "one") == .unknownMemberID)
         let leaving = [LeavingMember(memberID: "", instanceID: "one")]
         #expect(try driver.table.leave("g", leaving).get() == [nil])
         #expect(try driver.beat("b").assignment == all)
