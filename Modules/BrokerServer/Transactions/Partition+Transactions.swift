@@ -60,7 +60,7 @@ extension Partition {
                 abortsOfUsers.note(user, at: highWatermark)
             }
             lateBatches.end(marker)
-            let batch = marker.batch(time: produces.shard.unixMilliseconds)
+            let batch = marker.batch(time: produces.shard.stampTime)
             appendOwn(batch) { completion($0.kafkaError) }
         }
     }

@@ -159,6 +159,22 @@ import Testing
         #expect(partition.cleaning.notBefore == now + LogUpkeep.pauseMax)
     }
 
+    @Test func `a marker of a broker whose clock is behind does not look old`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        let time = manual.broker.unixMilliseconds + tenDays
+        manual.broker.shard.compareClock(with: time, ofBrokers: time)
+        partition.endTransaction(
+            TransactionMarker(producerID: 1, producerEpoch: 0, coordinatorEpoch: 1, isCommit: true)
+        ) { _ in }
+        manual.settle()
+        let log = try #require(partition.replica?.log)
+        let row = try #require(log.row(at: log.lastIndex))
+        #expect(row.maxTimestamp >= time - 60_000)
+    }
+
     @Test func `what a broker whose clock is behind stores does not look old`() async throws {
         let nineDays = tenDays / 10 * 9
         let broker = try await start(lead: tenDays, [ConfigEntry("delete.retention.ms", "0")])
