@@ -171,6 +171,8 @@ public final class Broker {
         shard.recordWriter = recordWriter
         shard.transactions = transactions
         shard.transactionVerifier = verifications
+        shard.knowsMetadata = { [metadata] in metadata.isConfirmed }
+        shard.reportedLeader = { [metadata] in metadata.leader(of: $0)?.node }
         producerIDs.reservedEnd = { [metadata] in metadata.cluster.nextProducerID }
     }
 

@@ -62,7 +62,8 @@ extension Shard {
         for partition in givenUp { makeIdle(partition.identity) }
     }
 
-    private func makeIdle(_ identity: GroupIdentity) {
+    /// Stops a replica, and keeps its data until the controllers have them deleted.
+    func makeIdle(_ identity: GroupIdentity) {
         idleReplicas.append(identity)
         recentStarts[identity.group] = nil
         unhost(identity.group)

@@ -93,6 +93,12 @@ final class Shard {
     private(set) var hearsControllers = false
     /// Whether the metadata here have been as new as the controllers' since the start.
     var hasCaughtUp = false
+    /// Whether the controllers have told their metadata since the start.
+    var knowsMetadata: () -> Bool = { true }
+    /// Who leads a group, as the controllers say.
+    var reportedLeader: (RaftGroupID) -> NodeID? = { _ in nil }
+    /// Groups whose copy here leads, but may have forgotten the others.
+    var unreported: Set<RaftGroupID> = []
     var preferredLeaders = PreferredLeaders()
     /// By the paths of the data directories; only the first shard has any.
     var readerWatches: [String: HangWatch] = [:]
@@ -156,6 +162,7 @@ final class Shard {
         produces.expire(at: .now())
         coordinator.tick()
         transactions?.tick()
+        lookAtUnreported()
         reassigner.tick()
         shares.tick()
         delays.tick(ticks)
@@ -188,7 +195,7 @@ final class Shard {
         for partition in table.all {
             let before = partition.recentCommits.lagging
             look(partition)
-            if partition.recentCommits.lagging != before { reports.add([report(of: partition)]) }
+            if partition.recentCommits.lagging != before { reportLeader(partition) }
         }
     }
 }
@@ -210,6 +217,7 @@ extension Shard {
     func follow(deletedTopics: [String]) {
         if !deletedTopics.isEmpty { coordinator.topicsDeleted(deletedTopics) }
         stopGivenUpReplicas()
+        stopOutgrownCopies()
         for partition in table.all { configure(partition) }
         reassigner.lookAtAll()
         lookAtInternalTopics()
@@ -378,10 +386,10 @@ extension Shard {
         reassigner.look(at: partition.identity.group)
         guard partition.isConfirmedLeader else { return }
         partition.noteVoters(info(of: partition.identity.group))
-        reports.add([report(of: partition)])
+        reportLeader(partition)
     }
 
-    private func report(of partition: Partition) -> LeaderReport {
+    func report(of partition: Partition) -> LeaderReport {
         LeaderReport(
             group: partition.identity.group,
             term: partition.leadership.term,
@@ -392,7 +400,7 @@ extension Shard {
 
     /// Reports every partition that is led here: the controller leader may have forgotten.
     func reportLeaders() {
-        reports.add(table.all.filter(\.isConfirmedLeader).map { report(of: $0) })
+        for partition in table.all where partition.isConfirmedLeader { reportLeader(partition) }
     }
 }
 
