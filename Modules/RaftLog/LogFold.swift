@@ -292,7 +292,7 @@ extension FoldedGroup {
         let before = state.end
         let offsets = end.nextOffset.rawValue - before.nextOffset.rawValue
         guard end.term >= before.term, let count = Int32(exactly: offsets), count >= 0,
-            end.index <= before.index + missingMax
+            end.index <= before.index + missingMax, before.index >= state.start.index
         else {
             return suspect("entries after \(before.index) are missing in a damaged frame")
         }
@@ -360,6 +360,9 @@ extension FoldedGroup {
         guard isUncertain else { return }
         guard isSoleVoter else {
             return suspect("damaged frames of the write-ahead log may have held a vote or entries")
+        }
+        if let index = state.snapshot?.point.index, index > state.end.index {
+            return suspect("entries up to its snapshot at \(index) are missing in damaged frames")
         }
         // Whatever it has lost, nobody else knows better.
         state.hardState.term = max(state.hardState.term, state.end.term)
