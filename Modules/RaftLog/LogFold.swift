@@ -190,6 +190,7 @@ extension FoldedGroup {
                 (state.end, state.terms) = (point, TermRuns())
             }
             entries.removeAll { $0.row.index <= point.index }
+            fitLostEntries(after: point)
             trusted = max(trusted, point.index)
         case .snapshot(let mark) where mark.replacesLog:
             entries = []
@@ -314,6 +315,18 @@ extension FoldedGroup {
             row.position = 0
             state.append(row)
             entries.append(WALEntry(row: row, file: 0, position: 0))
+        }
+    }
+
+    /// Lets lost entries go on from a new beginning: their run may have begun before it.
+    private mutating func fitLostEntries(after place: LogPoint) {
+        for number in entries.prefix(while: { $0.row.flags.contains(.lost) }).indices {
+            let row = entries[number].row
+            entries[number].row.term = max(row.term, place.term)
+            guard row.baseOffset < place.nextOffset else { continue }
+            let count = row.nextOffset.rawValue - place.nextOffset.rawValue
+            entries[number].row.baseOffset = place.nextOffset
+            entries[number].row.offsetCount = Int32(clamping: max(0, count))
         }
     }
 

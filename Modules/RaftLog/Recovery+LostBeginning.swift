@@ -28,7 +28,9 @@ extension Recovery {
             let hasBase = bases.contains(index)
             let hasState = start == 0 || folded.state.snapshot != nil || saved.contains(start)
             // Otherwise a crash may have taken the files, and the write-ahead log has the entries.
-            let isBroken = folded.trusted > start || !hasState
+            let isBroken =
+                folded.trusted > start || !hasState
+                || (segments.contains(index + 1) && folded.lacksPayloads(upTo: index))
             let isRemoved =
                 isBroken && segments.allSatisfy { $0 > index } && bases.allSatisfy { $0 >= index }
             guard isRemoved || hasBase, let place = try states.read(index)?.0.point,
@@ -44,9 +46,21 @@ extension Recovery {
 }
 
 extension FoldedGroup {
+    /// Whether the write-ahead log cannot give back all entries up to one.
+    fileprivate func lacksPayloads(upTo index: LogIndex) -> Bool {
+        index > state.end.index
+            || entries.contains { $0.row.index <= index && (!$0.isWhole || $0.segment != nil) }
+    }
+
     /// Whether a place after the log's beginning fits what is known of the log.
     fileprivate func mayLead(to place: LogPoint) -> Bool {
         let end = state.end
+        if let row = entries.first(where: { $0.row.index >= place.index && $0.row.isKnown })?.row,
+            entries.contains(where: { $0.row.index == place.index && !$0.row.isKnown })
+        {
+            // The term of a lost entry is only a guess.
+            return place.term <= row.term && place.nextOffset <= row.nextOffset
+        }
         if place.index < end.index { return state.terms.term(at: place.index) == place.term }
         if place.index == end.index { return place == end }
         return place.term >= end.term && place.nextOffset >= end.nextOffset
@@ -56,14 +70,6 @@ extension FoldedGroup {
     fileprivate mutating func begin(at place: LogPoint, hasBase: Bool) {
         if place.index > state.end.index { (state.end, state.terms) = (place, TermRuns()) }
         take(.prefixTruncated(place, hasBase: hasBase))
-        // Lost entries all have the first offset of their run, which may have begun earlier.
-        for number in entries.prefix(while: { $0.row.flags.contains(.lost) }).indices {
-            let row = entries[number].row
-            guard row.baseOffset < place.nextOffset else { break }
-            let count = row.nextOffset.rawValue - place.nextOffset.rawValue
-            entries[number].row.baseOffset = place.nextOffset
-            entries[number].row.offsetCount = Int32(clamping: max(0, count))
-        }
         state.hardState.term = max(state.hardState.term, place.term)
         state.hardState.commit = max(state.hardState.commit, place.index)
     }
