@@ -31,6 +31,10 @@ struct FoldedGroup: Sendable {
     var isCut = false
     /// Whether a vote or entries may be missing of which no later frame tells.
     fileprivate(set) var isUncertain = false
+    /// The last entry before missing frames in which another leader may have replaced it.
+    ///
+    /// A copy that is alone by now may keep it only if later entries go on from it.
+    private var unproven: LogIndex?
     /// The place after the last entry of the checkpoint.
     let checkpointEnd: LogPoint
     /// Whether this is an only copy whose directory was missing at an earlier start.
@@ -182,6 +186,11 @@ struct LogFold {
 
 extension FoldedGroup {
     mutating func take(_ record: WALRecord) {
+        if case .configuration = record, isUncertain, !state.hasNoOtherVoter,
+            state.end.index > state.hardState.commit
+        {
+            unproven = state.end.index
+        }
         state.apply(record)
         switch record {
         case .prefixTruncated(let point, _):
@@ -265,7 +274,10 @@ extension FoldedGroup {
         state.hardState.vote = standing.vote
         let wasUncertain = isUncertain
         isUncertain = false
-        guard state.end != standing.end else { return }
+        guard state.end != standing.end else {
+            if unproven == state.end.index { unproven = nil }
+            return
+        }
         if standing.from <= state.end.index { cut(from: standing.from) }
         // Where more than this frame is missing, entries before it may have been replaced as well;
         // but nobody replaces those of an only voter.
@@ -353,6 +365,9 @@ extension FoldedGroup {
                 }
                 continue
             }
+            if before.index == unproven, before.index > state.start.index {
+                throw .damaged(path: path, reason: "entry \(before.index) may have been replaced")
+            }
             let isLast = place + 1 == entries.count || !entries[place + 1].row.flags.contains(.lost)
             // Of several entries in which the term has changed nobody knows where it did.
             let isClear =
@@ -371,7 +386,7 @@ extension FoldedGroup {
     /// Decides what may still be believed when the log has ended.
     fileprivate mutating func endDoubts() {
         guard isUncertain else { return }
-        guard isSoleVoter else {
+        guard isSoleVoter, unproven != state.end.index else {
             return suspect("damaged frames of the write-ahead log may have held a vote or entries")
         }
         if let index = state.snapshot?.point.index, index > state.end.index {
