@@ -80,6 +80,8 @@ public struct AuditTrail: Sendable {
         public var journalText: String?
         /// Whether it is a change so old that the controllers cannot vouch for it any more.
         public var isForgotten = false
+        /// Whether it is a change that may have been made after the controllers were asked.
+        public var isTooNew = false
         /// The id of its cluster, if that is not the one that was asked; nothing is compared then.
         public var otherCluster: String?
     }
@@ -111,7 +113,13 @@ public struct AuditTrail: Sendable {
     ///     not answer, and nothing is compared then.
     ///   - start: how far back the journals were read; of earlier changes no line is missed.
     ///     Microseconds since 1970.
-    public init(_ entries: [JournalEntry], known: Known? = nil, since start: Int64 = 0) {
+    ///   - later: what they know after the journals were read; with it no line is too new.
+    public init(
+        _ entries: [JournalEntry],
+        known: Known? = nil,
+        since start: Int64 = 0,
+        later: Known? = nil
+    ) {
         var lines: [Line] = []
         var byVersion: [Int64: [JournalEntry]] = [:]
         var seen: Set<[String: String]> = []
@@ -135,14 +143,20 @@ public struct AuditTrail: Sendable {
             if told.isEmpty, change.time < start { continue }
             lines.append(Line(change, told))
         }
+        for change in later?.changes ?? [] {
+            // One without a line may have been made after the journals were read.
+            guard let told = byVersion.removeValue(forKey: change.version) else { continue }
+            lines.append(Line(change, told))
+        }
         // Whatever the controllers did after they were asked is newer than all that they know.
         let newest = known?.changes.map(\.version).max() ?? 0
         for (version, told) in byVersion {
-            let isUnknown = known.map { version > $0.forgotten && version < newest } ?? false
             lines += told.map { entry in
                 var line = Line(entry)
-                line.flaw = isUnknown ? .unknown : nil
-                if let known { line.isForgotten = version <= known.forgotten }
+                guard let last = later ?? known else { return line }
+                line.isForgotten = version <= last.forgotten
+                line.isTooNew = !line.isForgotten && later == nil && version > newest
+                line.flaw = line.isForgotten || line.isTooNew ? nil : .unknown
                 return line
             }
         }

@@ -93,6 +93,18 @@ import Testing
         #expect(trail.lines[3].host == nil && trail.lines[0].host == "c1")
     }
 
+    @Test func `a second answer tells a new change from an invented one`() throws {
+        let entries = try [entry(10, "new", change: 1), entry(20, "invented", change: 99)]
+        let known = AuditTrail.Known(changes: [], forgotten: 0)
+        #expect(AuditTrail(entries, known: known).lines.map(\.isTooNew) == [true, true])
+        let later = AuditTrail.Known(
+            changes: [change(1, at: 10, "new"), change(2, at: 30, "after the reading")],
+            forgotten: 0
+        )
+        let trail = AuditTrail(entries, known: known, later: later)
+        #expect(flaws(trail) == ["new: -", "invented: unknown"])
+    }
+
     @Test func `nothing is missed from before the beginning, or of what was forgotten`() throws {
         let known = AuditTrail.Known(
             changes: [change(5, at: 50, "early"), change(6, at: 60, "late")],

@@ -52,11 +52,18 @@ struct Audit: ToolCommand {
         let oldest = journals.file.isEmpty ? start : 0
         // First: what happens afterwards is in the journals, and not yet known here.
         let (known, hosts) = await ask(since: oldest)
-        let trail = AuditTrail(
-            try journals.read(for: "martlet audit", orMachines: hosts),
-            known: known,
-            since: (start + Self.skewMilliseconds) * 1_000
-        )
+        let entries = try journals.read(for: "martlet audit", orMachines: hosts)
+        let since = (start + Self.skewMilliseconds) * 1_000
+        var trail = AuditTrail(entries, known: known, since: since)
+        if trail.lines.contains(where: \.isTooNew) {
+            // These changes were made meanwhile, or somebody has invented their lines.
+            let list = try await cluster.withClient("martlet-audit") {
+                try await $0.changes(since: max(0, oldest - Self.skewMilliseconds))
+            }
+            let changes = list.changes.map(KnownChange.init)
+            let later = AuditTrail.Known(changes: changes, forgotten: list.forgotten)
+            trail = AuditTrail(entries, known: known, since: since, later: later)
+        }
         let principal = user.map { (Principal(text: $0) ?? Principal($0)).description }
         let lines = trail.lines.filter { principal == nil || $0.principal == principal }
         if output.isJSON(cluster) {
