@@ -18,6 +18,9 @@ struct AcceptCopy: ToolCommand {
             all copies; the rest goes on with what the backup holds, and what was written since is \
             lost. Partitions that are newer than the backup and had no other copy begin anew, \
             without records; the journal of the leading controller names those that need help.
+
+            If a partition had only this copy at the time of the backup and has more now, the old \
+            copy can replace the newer ones: read BACKUPS in martlet-operations(7) first.
             """
     )
 
