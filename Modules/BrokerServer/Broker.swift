@@ -171,8 +171,6 @@ public final class Broker {
         shard.recordWriter = recordWriter
         shard.transactions = transactions
         shard.transactionVerifier = verifications
-        shard.knowsMetadata = { [metadata] in metadata.isConfirmed }
-        shard.reportedLeader = { [metadata] in metadata.leader(of: $0)?.node }
         producerIDs.reservedEnd = { [metadata] in metadata.cluster.nextProducerID }
     }
 

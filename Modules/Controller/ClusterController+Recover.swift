@@ -358,7 +358,8 @@ enum PartitionRecovery {
     /// - Throws: if a majority answers, which can elect a leader by itself, or if no copy does.
     static func best(of copies: [PartitionCopy]) throws(RequestFailure) -> PartitionCopy {
         let left = copies.filter { $0.state != nil }
-        guard let best = left.max(by: isWorse) else {
+        let usable = left.filter { !isOutgrown($0, by: left) }
+        guard let best = usable.max(by: isWorse) else {
             throw RequestFailure(
                 .invalidRequest,
                 "no copy is left that can be read, or none answers"
@@ -369,9 +370,9 @@ enum PartitionRecovery {
         let members = copies.count { $0.state?.isVoter != false }
         let voters = left.count { $0.state?.isVoter != false }
         // During a move, a majority of all copies may be none of the old or of the new voters.
-        let lists = left.filter { !isWorse($0, best) }.flatMap { $0.state?.voterLists ?? [] }
+        let lists = usable.filter { !isWorse($0, best) }.flatMap { $0.state?.voterLists ?? [] }
         let lacksMajority = lists.contains { list in
-            left.count { list.contains($0.node) } * 2 <= list.count
+            left.count { list.contains($0.node) && !isHeld($0) } * 2 <= list.count
         }
         guard voters * 2 <= members || lacksMajority, !hasLeader else {
             throw RequestFailure(
@@ -384,6 +385,21 @@ enum PartitionRecovery {
             )
         }
         return best
+    }
+
+    /// Whether a copy out of a backup was the only voter at that time, and does not vote now.
+    private static func isHeld(_ copy: PartitionCopy) -> Bool {
+        copy.state?.isVoter == false && copy.state?.voterLists == [[copy.node]]
+    }
+
+    /// Whether a copy is held, and a voter has as many records.
+    ///
+    /// Its last term says nothing: it has led alone at each start that the controllers refused.
+    private static func isOutgrown(_ copy: PartitionCopy, by others: [PartitionCopy]) -> Bool {
+        guard isHeld(copy), let own = copy.state else { return false }
+        return others.compactMap(\.state).contains {
+            $0.isVoter == true && $0.endOffset >= own.endOffset
+        }
     }
 
     private static func isWorse(_ one: PartitionCopy, _ other: PartitionCopy) -> Bool {

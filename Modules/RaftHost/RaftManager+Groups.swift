@@ -348,6 +348,7 @@ extension RaftManager {
     }
 
     func campaign(_ replica: Replica) {
+        guard replica.hold == nil else { return }
         do {
             try replica.node.campaign()
         } catch {
@@ -392,6 +393,10 @@ extension RaftManager: RaftMessageSink {
     ///
     /// - Parameter hasBase: whether the records before a snapshot are here.
     func receive(_ message: Message, for replica: Replica, hasBase: Bool = false) {
+        if replica.hold != nil, message.to == replica.nodeID {
+            replica.hold?.hear(message)
+            return
+        }
         guard message.to == replica.nodeID, !replica.isSuspect, !replica.ignores(message) else {
             return drop(message, of: replica.id)
         }

@@ -25,7 +25,7 @@ extension Replica {
     }
 
     /// The replicas that elect a leader; in a joint configuration, of its two halves.
-    var voters: [NodeID] {
+    public var voters: [NodeID] {
         let incoming = configuration.voters
         let outgoing = configuration.votersOutgoing.filter { !incoming.contains($0) }
         return (incoming + outgoing).sorted()
@@ -85,6 +85,7 @@ extension Replica {
     /// Goes on as the only member; what waits in the log counts as committed.
     func continueAlone(after term: Term) throws(RaftError) {
         try node.continueAlone(after: term)
+        hold = nil
         configuration = node.confState()
         // At the log's end, so that changes of members which wait there have no effect any more.
         manager.store(configuration, at: log.lastIndex, of: self)

@@ -11,6 +11,26 @@ struct NewerCopy {
     var heardAt: UInt64
 }
 
+/// Whom a replica has heard while it takes no part in its group.
+public struct ReplicaHold: Sendable {
+    /// Those that have asked for its vote.
+    public var candidates: Set<NodeID> = []
+    /// Those that have sent it heartbeats.
+    public var leaders: Set<NodeID> = []
+
+    /// More than any group has; it bounds the memory.
+    private static let nodesMax = 64
+
+    /// Nobody was heard yet.
+    public init() {}
+
+    mutating func hear(_ message: Message) {
+        guard candidates.count + leaders.count < Self.nodesMax else { return }
+        if message.type == .preVote { candidates.insert(message.from) }
+        if message.type == .heartbeat { leaders.insert(message.from) }
+    }
+}
+
 /// Replicas out of a backup have forgotten votes and entries, so their group may elect a leader
 /// that lacks what was committed. Raft itself never looks at committed entries again.
 extension Replica {
@@ -24,6 +44,14 @@ extension Replica {
     /// A new replica is told so of the terms of a deleted topic that had the same name.
     public func skipTerms(through last: Term) {
         if term < last { node.forgottenTerm = last }
+    }
+
+    /// Lets a replica that was just started neither lead, vote nor follow: its members may be old.
+    ///
+    /// Its log stays as it is. Only ``RaftManager/continueAlone(_:after:)`` ends that.
+    public func beginHold() {
+        precondition(core.leader == .none, "group \(id) has a leader already")
+        hold = ReplicaHold()
     }
 
     /// Whether this replica does not stand for election yet, since another may have more.

@@ -141,7 +141,7 @@ extension Replica {
     /// must send everything that it has; if nobody can give back an entry that was never
     /// committed, it keeps silent for a while: others can go on without that one.
     func pauses(at tick: UInt64) -> Bool {
-        if awaitsNewerCopy(at: tick) { return true }
+        if hold != nil || awaitsNewerCopy(at: tick) { return true }
         guard isDamaged else { return false }
         guard core.role == .leader else { return tick % 2 == 1 }
         if repairs.silentTicks > 0 {

@@ -128,6 +128,8 @@ public final class Replica {
     var refusedIndex: LogIndex = 0
     /// If this replica comes from a backup: the member that it wants to see elected.
     var newerCopy: NewerCopy?
+    /// Nil unless it is held; see ``beginHold()``.
+    public internal(set) var hold: ReplicaHold?
 
     init(
         manager: RaftManager,

@@ -109,6 +109,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let logTruncated = MessageID("fa6ade754a8a42cf833b0153f427d566")
     /// A replica's data is damaged; it neither votes nor acknowledges.
     public static let replicaSuspect = MessageID("777afb4b65884247971121765c70a3dd")
+    /// A copy out of a backup is from the time when it was the only one.
+    public static let replicaOutgrown = MessageID("bd902264a6514e25b3a7cdf66cabf8e7")
     /// A file of the write-ahead log was damaged and is set aside.
     public static let logFileDamaged = MessageID("1e5c1eafa60040dc89adc02d746cafe9")
     /// An entry of a replica is damaged and is fetched from another one.
@@ -175,8 +177,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         accessRulesChanged, loginRefused, accessDenied, raftGroupsStarting, raftGroupsStopping,
         raftGroupStarted, raftGroupStopped, raftGroupKept, reassignmentStarted,
         reassignmentFinished, replicaReplaced, partitionRecovered, leaderElected, leaderLost,
-        quorumLost, logTruncated, replicaSuspect, logFileDamaged, entryDamaged, entryRepaired,
-        entryMended, entryLost, diskSlow, linkSlow, diskLow, diskFull, diskHasRoom,
+        quorumLost, logTruncated, replicaSuspect, replicaOutgrown, logFileDamaged, entryDamaged,
+        entryRepaired, entryMended, entryLost, diskSlow, linkSlow, diskLow, diskFull, diskHasRoom,
         directoryMissing, transactionHangs, transactionEnded, troubleBegan, messagesNotRead,
         unitNotStarted, messageRejected, messageLockLost, messagesWait, halfMessageDecided,
         peerRefused, clientRefused, certificateTaken, certificateRefused, certificateExpires,

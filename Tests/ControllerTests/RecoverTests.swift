@@ -54,6 +54,23 @@ import Testing
         #expect(try PartitionRecovery.best(of: [longer, lost[0], lost[1]] + coming) == longer)
     }
 
+    @Test func `an only copy out of a backup has no vote, and is the last choice`() throws {
+        let nodes = [1, 2, 3].map { NodeID(owner: $0, incarnation: 1) }
+        var held = state(term: 9, index: 10, isVoter: false)
+        held.voterLists = [[nodes[0]]]
+        let old = copy(1, held)
+        var newer = state(term: 3, index: 90, isVoter: true)
+        newer.voterLists = [Array(nodes[..<2])]
+        #expect(try PartitionRecovery.best(of: [old, copy(2, newer)]).node == nodes[1])
+        #expect(try PartitionRecovery.best(of: [old, copy(2, nil)]) == old)
+        let learner = copy(2, state(term: 3, index: 5, isVoter: false))
+        #expect(try PartitionRecovery.best(of: [old, learner]) == old)
+        newer.voterLists = [nodes]
+        #expect(throws: RequestFailure.self, "two of three are a majority") {
+            try PartitionRecovery.best(of: [old, copy(2, newer), copy(3, newer)])
+        }
+    }
+
     @Test func `a majority of all copies is not enough while members change jointly`() throws {
         func nodes(_ ids: Int32...) -> [NodeID] { ids.map { NodeID(owner: $0, incarnation: 1) } }
         var held = state(index: 90, isVoter: true)

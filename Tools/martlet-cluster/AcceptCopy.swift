@@ -19,8 +19,8 @@ struct AcceptCopy: ToolCommand {
             lost. Partitions that are newer than the backup and had no other copy begin anew, \
             without records; the journal of the leading controller names those that need help.
 
-            If a partition had only this copy at the time of the backup and has more now, the old \
-            copy can replace the newer ones: read BACKUPS in martlet-operations(7) first.
+            Partitions that had only this copy wait for the controllers. If they have got other \
+            copies since, they may need martlet topic recover: see martlet-operations(7).
             """
     )
 

@@ -98,8 +98,7 @@ final class Reassigner {
     private func go(on group: RaftGroupID) {
         guard let partition = shard.table.partition(of: group), partition.isConfirmedLeader,
             let replica = partition.replica,
-            let info = shard.info(of: group), let target = info.reassignment?.target,
-            !shard.leavesToOthers(target, partition)
+            let info = shard.info(of: group), let target = info.reassignment?.target
         else {
             works[group] = nil
             return

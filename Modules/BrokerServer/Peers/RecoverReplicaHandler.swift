@@ -46,7 +46,8 @@ extension Shard {
             // A replica without a vote never campaigns, so it remembers a leader that is gone.
             hasLeader: replica.leadership.leader != .none
                 && replica.leaderSilence < Partition.silentTicks.upperBound,
-            isVoter: (members.voters + members.votersOutgoing).contains(replica.nodeID),
+            isVoter: replica.hold == nil
+                && (members.voters + members.votersOutgoing).contains(replica.nodeID),
             voterLists: [members.voters, members.votersOutgoing].filter { !$0.isEmpty }
         )
         if request.verifies == true { state.isVerified = verify(replica) }

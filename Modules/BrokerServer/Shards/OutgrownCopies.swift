@@ -1,86 +1,119 @@
 import Logging
 import Metadata
 import Model
-import Raft
 import RaftHost
 import RaftLog
+import Systemd
 
-// A copy out of a backup may be from the time when it was the only one. It leads alone, in a later
-// term than the real leader: clients would follow it, and it would outvote the other copies.
-//
-// Members that only differ from the metadata prove nothing, since either side may lag. But a copy
-// that was founded alone gets other voters only after it has accepted a target. If it knows none,
-// and others have finished joining, then it has forgotten that.
-extension Shard {
-    private func hasAlwaysLedAlone(_ partition: Partition) -> Bool {
-        partition.acceptedTarget == 0 && partition.identity.members.count == 1
-            && partition.isConfirmedLeader && partition.replica?.members.count == 1
-    }
+/// What a copy out of a backup does that was its partition's only voter at that time.
+///
+/// The partition may have got other voters since. The copy would lead beside them, in a later term:
+/// clients would follow it, and it would outvote them. So it is held until this is decided.
+enum RestoredCopyVerdict: Equatable {
+    /// No other copy can have newer records.
+    case lead
+    /// Other copies are being filled. If they vote already, they will soon be heard.
+    case listen
+    /// It stays held until the others have a leader, or an operator recovers the partition.
+    case outgrown
+    /// Another copy leads: this one is to be filled again.
+    case replace
 
-    /// Whether a copy has forgotten others that are a majority without it.
-    private func isOutgrown(_ partition: Partition, by counts: (ReplicaInfo) -> Bool) -> Bool {
-        guard hasAlwaysLedAlone(partition),
-            let known = shared.metadata.partition(partition.identity.group),
-            known.topicID == partition.identity.topicID
-        else { return false }
-        let voters = known.info.presumedVoters
-        let others = known.info.desired.count {
-            $0.node != partition.identity.node && $0.isStarted && !$0.joins && counts($0)
+    /// - Parameters:
+    ///   - accepted: the last target of a reassignment that the copy knows.
+    ///   - info: from current metadata; nil if they lack the partition.
+    init(for node: NodeID, accepted: MetadataVersion, _ hold: ReplicaHold, _ info: PartitionInfo?) {
+        guard let info else {
+            self = .lead
+            return
         }
-        return others > voters.count / 2
-    }
-
-    /// Whether one of the copies that it has forgotten leads; otherwise they may all be lost.
-    private func isLedElsewhere(_ partition: Partition) -> Bool {
-        guard isOutgrown(partition, by: { shared.metadata.isAt($0) }),
-            let leader = reportedLeader(partition.identity.group)
-        else { return false }
-        return leader != partition.identity.node
-    }
-
-    /// Whether a copy must leave a change of members to those that it has forgotten.
-    func leavesToOthers(_ target: [NodeID], _ partition: Partition) -> Bool {
-        if target.contains(partition.identity.node) { return isLedElsewhere(partition) }
-        return isOutgrown(partition) { shared.metadata.isAt($0) }
-    }
-
-    /// Stops copies that lead beside the real leader; the controllers have them filled again.
-    func stopOutgrownCopies() {
-        for partition in table.all.filter({ isLedElsewhere($0) }) {
-            BrokerLogLines.isOutgrown(partition.identity, logger)
-            makeIdle(partition.identity)
-        }
-    }
-
-    /// Reports a leader, unless its term could hide the real one: nobody ever takes a lower term.
-    func reportLeader(_ partition: Partition) {
-        let mayBeOutgrown = options.lastTerm > 0 && !knowsMetadata() && hasAlwaysLedAlone(partition)
-        if mayBeOutgrown || isOutgrown(partition, by: { _ in true }) {
-            unreported.insert(partition.identity.group)
+        // A copy that knows the present move may itself have removed those that leave.
+        let knowsMove = info.reassignment.map { accepted >= $0.version } ?? false
+        let others = (knowsMove ? info.desired : info.replicas)
+            .filter { $0.node != node && $0.isStarted }.map(\.node)
+        let voters = hold.candidates.union(info.presumedVoters.map(\.node))
+        if others.contains(where: hold.leaders.contains) {
+            self = .replace
+        } else if info.wasRemoved(node) || others.contains(where: voters.contains) {
+            self = .outgrown
         } else {
-            reports.add([report(of: partition)])
+            self = others.isEmpty ? .lead : .listen
         }
     }
+}
 
-    /// Looks again at the leaders that were not reported.
-    func lookAtUnreported() {
-        guard !unreported.isEmpty else { return }
-        stopOutgrownCopies()
-        let waiting = unreported.compactMap { table.partition(of: $0) }
-        unreported = []
-        for partition in waiting where partition.isConfirmedLeader { reportLeader(partition) }
+/// A copy that is held.
+struct RestoredCopy {
+    /// Ticks in which voters without a leader stand for election, and a leader connects: 10 s.
+    static let listeningTicks = 100
+
+    /// Nil until the metadata are current.
+    var verdict: RestoredCopyVerdict?
+    var ticksListened = 0
+}
+
+extension Shard {
+    /// Holds an only voter that has not led since an older copy of a directory was accepted.
+    func holdIfRestored(_ partition: Partition) -> Bool {
+        guard let replica = partition.replica, !replica.isSuspect, replica.term < options.lastTerm
+        else { return false }
+        replica.beginHold()
+        restoredCopies[replica.id] = RestoredCopy()
+        return true
+    }
+
+    /// Compares the held copies with the metadata; at each tick.
+    func lookAtRestoredCopies() {
+        guard hasCaughtUp else { return }
+        for (group, before) in restoredCopies {
+            guard let partition = table.partition(of: group), let replica = partition.replica,
+                let hold = replica.hold, !replica.isSuspect
+            else {
+                restoredCopies[group] = nil
+                continue
+            }
+            let known = shared.metadata.partition(group)
+            let verdict = RestoredCopyVerdict(
+                for: replica.nodeID,
+                accepted: partition.acceptedTarget,
+                hold,
+                known?.topicID == partition.identity.topicID ? known?.info : nil
+            )
+            restoredCopies[group]?.verdict = verdict
+            switch verdict {
+            case .listen where before.ticksListened < RestoredCopy.listeningTicks:
+                restoredCopies[group]?.ticksListened += 1
+            case .lead, .listen:
+                // After a failure it is still held, and the next tick tries again.
+                try? manager.continueAlone(group, after: options.lastTerm)
+            case .outgrown, .replace:
+                guard before.verdict != .outgrown, before.verdict != .replace else { continue }
+                BrokerLogLines.isOutgrown(partition.identity, logger)
+            }
+        }
     }
 }
 
 extension BrokerLogLines {
+    static func awaitsControllers(copies: Int, _ logger: Logger) {
+        logger.notice(
+            """
+            An older copy of a data directory was accepted. Partitions that had their only copy in \
+            it (\(copies)) get a leader when the controllers have said whether they have others now
+            """
+        )
+    }
+
     static func isOutgrown(_ identity: GroupIdentity, _ logger: Logger) {
+        let (topic, partition) = (identity.topicName, identity.partition)
         logger.warning(
             """
-            The copy of partition \(identity.topicName)-\(identity.partition) here is from the \
-            time when it was the only one: it is stopped, and filled again from the others. \
-            Records that it has taken alone since then are lost
+            The copy of partition \(topic)-\(partition) here is from the \
+            time when it was the only one, so it neither leads nor votes. It is filled again when \
+            the others have a leader. If they are too few for that, start their brokers, or use \
+            martlet topic recover \(topic)/\(partition)
             """,
-            metadata: fields(identity.group, identity.topicName, identity.partition)
+            metadata: fields(identity.group, topic, partition, .replicaOutgrown)
         )
     }
 }

@@ -93,12 +93,8 @@ final class Shard {
     private(set) var hearsControllers = false
     /// Whether the metadata here have been as new as the controllers' since the start.
     var hasCaughtUp = false
-    /// Whether the controllers have told their metadata since the start.
-    var knowsMetadata: () -> Bool = { true }
-    /// Who leads a group, as the controllers say.
-    var reportedLeader: (RaftGroupID) -> NodeID? = { _ in nil }
-    /// Groups whose copy here leads, but may have forgotten the others.
-    var unreported: Set<RaftGroupID> = []
+    /// Only voters out of a backup that do not lead yet.
+    var restoredCopies: [RaftGroupID: RestoredCopy] = [:]
     var preferredLeaders = PreferredLeaders()
     /// By the paths of the data directories; only the first shard has any.
     var readerWatches: [String: HangWatch] = [:]
@@ -162,7 +158,7 @@ final class Shard {
         produces.expire(at: .now())
         coordinator.tick()
         transactions?.tick()
-        lookAtUnreported()
+        lookAtRestoredCopies()
         reassigner.tick()
         shares.tick()
         delays.tick(ticks)
@@ -217,7 +213,6 @@ extension Shard {
     func follow(deletedTopics: [String]) {
         if !deletedTopics.isEmpty { coordinator.topicsDeleted(deletedTopics) }
         stopGivenUpReplicas()
-        stopOutgrownCopies()
         for partition in table.all { configure(partition) }
         reassigner.lookAtAll()
         lookAtInternalTopics()
@@ -257,15 +252,17 @@ extension Shard {
             }
             host(partition)
             // The only voter need not wait for an election timeout.
-            let (state, members) = log.initialState
-            if members.voters == [log.identity.node] {
-                try leadAlone(log.identity.group, at: state.term)
+            if partition.replica?.voters == [log.identity.node] {
+                if !holdIfRestored(partition) { manager.campaign(log.identity.group) }
             } else {
                 partition.replica?.skipTerms(through: options.lastTerm)
             }
             progress(place + 1)
         }
         stopGivenUpReplicas()
+        if !restoredCopies.isEmpty {
+            BrokerLogLines.awaitsControllers(copies: restoredCopies.count, logger)
+        }
         let (seconds, attoseconds) = start.duration(to: .now).components
         BrokerLogLines.recovered(
             groups: logs.count,
@@ -324,6 +321,7 @@ extension Shard {
     /// Lets a partition go; its replica is about to be stopped.
     func unhost(_ group: RaftGroupID) {
         table.remove(group)?.detach()
+        restoredCopies[group] = nil
         reports.forget(group)
         reassigner.look(at: group)
         partitionsGauge.set(table.count)
@@ -346,7 +344,8 @@ extension Shard {
             HostedReplica(
                 group: $0.identity.group,
                 node: $0.identity.node,
-                isSuspect: $0.replica?.isSuspect ?? false
+                isSuspect: $0.replica?.isSuspect == true
+                    || restoredCopies[$0.identity.group]?.verdict == .replace
             )
         }
         return idleReplicas.isEmpty ? running : running + reportedIdle
@@ -389,13 +388,14 @@ extension Shard {
         reportLeader(partition)
     }
 
-    func report(of partition: Partition) -> LeaderReport {
-        LeaderReport(
+    private func reportLeader(_ partition: Partition) {
+        let report = LeaderReport(
             group: partition.identity.group,
             term: partition.leadership.term,
             node: partition.identity.node,
             lagging: partition.recentCommits.lagging
         )
+        reports.add([report])
     }
 
     /// Reports every partition that is led here: the controller leader may have forgotten.

@@ -24,6 +24,7 @@ final class ManualBroker {
     /// Starts on the disks that there are, each with a data directory.
     init(
         on disks: [MemoryFiles] = [MemoryFiles()],
+        cluster: ClusterMetadata? = nil,
         brokers: (any BrokerAccess)? = nil,
         host: RaftHostOptions = RaftHostOptions(),
         options change: (inout BrokerOptions) -> Void = { _ in }
@@ -59,7 +60,7 @@ final class ManualBroker {
         )
         let journal = TestBroker.makeJournal(files, reader, loop, log)
         let options = TestBroker.brokerOptions(change)
-        controller = TestController(nil)
+        controller = TestController(cluster)
         broker = TestBroker.makeBroker(
             manager,
             options,

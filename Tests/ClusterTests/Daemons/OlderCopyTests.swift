@@ -45,28 +45,16 @@ extension ClusterTests {
             shape.brokers = 1
             try await TestCluster.run("backup", shape) { cluster in
                 let broker = cluster.broker(1)
-                func run(_ verb: String, _ arguments: [String], input: String = "") async throws
-                    -> String
-                {
-                    let result = try await runCommand(
-                        Places.product("martlet-\(verb)"),
-                        arguments + ["--bootstrap", cluster.bootstrap],
-                        input: input,
-                        in: cluster.directory
-                    )
-                    try #require(result.isSuccess, "\(result.report)")
-                    return result.output
-                }
-                _ = try await run("topic", ["create", "orders", "--partitions", "1"])
-                _ = try await run("produce", ["orders", "-q"], input: "old\n")
+                try await cluster.verb("topic", ["create", "orders", "--partitions", "1"])
+                try await cluster.verb("produce", ["orders", "-q"], input: "old\n")
                 #expect(try await broker.stop() == .status(0))
                 try await cluster.copy(broker.dataDirectory, to: "backup")
                 // Each start is another term, of which the backup knows nothing.
                 for round in 0..<3 {
                     try broker.start()
                     try await broker.waitUntilReady()
-                    _ = try await run("produce", ["orders", "-q"], input: "new\n")
-                    _ = try await run("topic", ["create", "new\(round)", "--partitions", "1"])
+                    try await cluster.verb("produce", ["orders", "-q"], input: "new\n")
+                    try await cluster.verb("topic", ["create", "new\(round)", "--partitions", "1"])
                     broker.send(SIGKILL)
                 }
                 // The same backup may be needed again.
@@ -89,19 +77,77 @@ extension ClusterTests {
                     for _ in 0..<2 {
                         try broker.start()
                         try await broker.waitUntilReady()
-                        let read = try await run("consume", ["orders", "-e", "--format", "%s\\n"])
-                        #expect(read == "old\n")
+                        #expect(try await cluster.orders() == "old\n")
                         // What is newer than the backup has begun anew.
-                        _ = try await run("produce", ["new2", "-q"], input: "again\n")
+                        try await cluster.verb("produce", ["new2", "-q"], input: "again\n")
                         #expect(try await broker.stop() == .status(0))
                     }
                 }
+            }
+        }
+
+        @Test(arguments: ["1,2", "1,2,3"])
+        func `a backup from before a partition grew replaces no newer copy`(brokers: String)
+            async throws
+        {
+            try await TestCluster.run("outgrown\(brokers.count)") { cluster in
+                let broker = cluster.broker(1)
+                try await cluster.create("orders", partitions: 1)
+                try await cluster.verb("cluster", ["reassign", "orders", "--to", "1", "--yes"])
+                try await cluster.verb("produce", ["orders", "-q"], input: "old\n")
+                broker.send(SIGSTOP)
+                try await cluster.copy(broker.dataDirectory, to: "backup")
+                broker.send(SIGCONT)
+                try await cluster.verb("cluster", ["reassign", "orders", "--to", brokers, "--yes"])
+                try await cluster.verb("produce", ["orders", "-q"], input: "new\n")
+                #expect(try await broker.stop() == .status(0))
+                Places.remove(broker.dataDirectory)
+                try await cluster.copy("\(cluster.directory)/backup", to: "brokerd1")
+                let accepted = try await runCommand(
+                    Places.product("martlet-cluster"),
+                    ["accept-copy", broker.dataDirectory, "--yes"],
+                    in: cluster.directory
+                )
+                try #require(accepted.isSuccess, "\(accepted.report)")
+                try broker.start()
+                try await broker.untilLogged("from the time when it was the only one")
+                if brokers == "1,2" {
+                    try await eventually("the recovery", within: .seconds(60)) {
+                        let order = ["recover", "orders/0", "--yes"]
+                        let program = try Places.product("martlet-topic")
+                        let arguments = order + ["--bootstrap", cluster.bootstrap]
+                        return try await runCommand(program, arguments, in: cluster.directory)
+                            .isSuccess
+                    }
+                }
+                // This ends only when broker 1 has been filled again.
+                try await cluster.verb("cluster", ["reassign", "orders", "--to", "1", "--yes"])
+                #expect(try await cluster.orders() == "old\nnew\n")
             }
         }
     }
 }
 
 extension TestCluster {
+    /// Runs a verb that has to succeed; gives its output.
+    @discardableResult
+    fileprivate func verb(_ name: String, _ arguments: [String], input: String = "") async throws
+        -> String
+    {
+        let result = try await runCommand(
+            Places.product("martlet-\(name)"),
+            arguments + ["--bootstrap", bootstrap],
+            input: input,
+            in: directory
+        )
+        try #require(result.isSuccess, "\(result.report)")
+        return result.output
+    }
+
+    fileprivate func orders() async throws -> String {
+        try await verb("consume", ["orders", "-e", "--format", "%s\\n"])
+    }
+
     /// Copies a directory with everything in it to a place below the cluster's.
     fileprivate func copy(_ source: String, to name: String) async throws {
         let arguments = ["-a", source, "\(directory)/\(name)"]
