@@ -13,6 +13,9 @@ import Raft
 ///
 /// The answers also name controllers that were added or moved while this one was away. It would
 /// refuse them otherwise, and so never hear a leader among them.
+///
+/// A leader asks, too. Controllers that were given up in a recovery may come back with their data,
+/// and elect one of themselves.
 public struct RemovalWatch: Sendable {
     private let id: ControllerID
     private let store: MetadataStore
@@ -24,6 +27,8 @@ public struct RemovalWatch: Sendable {
     static let interval = Duration.seconds(1)
     /// After this many checks without a leader or a place, the other controllers are asked.
     static let checksMax = 3
+    /// A leader asks at its first check, and then once in this many.
+    private static let leaderChecks = 5
 
     /// Describes the controller to watch.
     public init(
@@ -45,6 +50,7 @@ public struct RemovalWatch: Sendable {
     /// - Throws: `CancellationError` if it must stop.
     public func run() async throws {
         var checks = 0
+        var checksAsLeader = 0
         while true {
             try await clock.sleep(for: Self.interval)
             guard let node = store.node else { continue }
@@ -52,6 +58,8 @@ public struct RemovalWatch: Sendable {
             let isAlone = store.leadership.leader == nil || !store.members.holds(node)
             checks = isAlone ? checks + 1 : 0
             if checks >= Self.checksMax, await wasRemoved(node) { break }
+            checksAsLeader = store.leadership.leader == id ? checksAsLeader + 1 : 0
+            if checksAsLeader % Self.leaderChecks == 1, await wasGivenUp(node) { break }
         }
         LogLines.removedHere(id, logger)
     }
@@ -63,6 +71,19 @@ public struct RemovalWatch: Sendable {
             for place in answer.replicas where place.node.owner != id.rawValue {
                 store.learn(place)
             }
+            if Self.isGone(node, answer, store.clusterID) { return true }
+        }
+        return false
+    }
+
+    /// Whether a controller at a member's address goes on without this one, in a newer epoch.
+    ///
+    /// A recovery raises the epoch, so the former controllers cannot end the new ones in this way.
+    func wasGivenUp(_ node: NodeID) async -> Bool {
+        for member in store.metadata.controllerReplicas where member.id != id {
+            let target = InterBrokerTarget(id: member.id.rawValue, address: member.address)
+            let answer = try? await communicator.send(ControllerDiscoverRequest(), to: target)
+            guard let answer, answer.epoch > store.leadership.epoch else { continue }
             if Self.isGone(node, answer, store.clusterID) { return true }
         }
         return false
