@@ -13,6 +13,7 @@ extension ControllerLink {
         guard let reports, let pulls else { return }
         await withTaskGroup(of: Void.self) { group in
             group.addTask { await self.heartbeats(of: broker) }
+            group.addTask { await self.leaveOlderLeaders() }
             group.addTask { await self.reportLeaders(of: broker, reports) }
             group.addTask {
                 for await _ in pulls { await self.pull(for: broker) }
@@ -43,6 +44,15 @@ extension ControllerLink {
                 wantsGroups = true
                 try? await Task.sleep(for: configuration.retryInterval)
             }
+        }
+    }
+
+    /// Looks for another leader while the present one has older metadata than this broker.
+    ///
+    /// The search waits for machines that are off, which heartbeats must not do.
+    private func leaveOlderLeaders() async {
+        while (try? await Task.sleep(for: configuration.heartbeatInterval)) != nil {
+            if olderAnswers > 0 { await turnToNewerLeader() }
         }
     }
 

@@ -328,10 +328,28 @@ public actor ControllerLink {
         return leader
     }
 
+    /// Turns to another controller that leads in a newer epoch than the known leader, if any does.
+    ///
+    /// A controller with old data may lead beside the real one, and would never send a broker on.
+    func turnToNewerLeader() async {
+        guard let present = leader else { return }
+        let answers = await discover(turns: nil, waitsForAll: true).compactMap { try? $0.1.get() }
+        let leaders = answers.filter { isLeader($0) && $0.leaderAddress != present.address }
+        let epoch = answers.filter { $0.leaderAddress == present.address }.map(\.epoch).max()
+        guard leader == present, let epoch,
+            let newest = leaders.max(by: { $0.epoch < $1.epoch }), newest.epoch > epoch
+        else { return }
+        forgetLeader(present)
+        adopt(newest.leaderID, newest.leaderAddress)
+    }
+
     private typealias Discovery = Result<ControllerDiscoverResponse, InterBrokerError>
 
-    /// Asks all controllers at once who leads, until the leader itself answers.
-    private func discover(turns: HandshakeTurns?) async -> [(InterBrokerTarget, Discovery)] {
+    /// Asks all controllers at once who leads, until the leader itself answers, or all have.
+    private func discover(
+        turns: HandshakeTurns?,
+        waitsForAll: Bool = false
+    ) async -> [(InterBrokerTarget, Discovery)] {
         let communicator = communicator(within: configuration.patience, turns: turns)
         return await withTaskGroup(of: (InterBrokerTarget, Discovery).self) { group in
             for controller in controllers {
@@ -351,6 +369,7 @@ public actor ControllerLink {
             var answers: [(InterBrokerTarget, Discovery)] = []
             for await answer in group {
                 answers.append(answer)
+                if waitsForAll { continue }
                 // Controllers on machines that are gone need not be waited for.
                 if case .success(let found) = answer.1, isLeader(found) { group.cancelAll() }
             }

@@ -15,6 +15,10 @@ import Testing
         let groups = Mutex<Set<RaftGroupID>>([])
         /// The version that it tells of; every pull fails.
         let version = Mutex<MetadataVersion>(0)
+        /// Whether controller 2 answers, as a second leader in a newer epoch.
+        let hasRival = Mutex(false)
+        /// The controller that got the last registration.
+        let chosen = Mutex<Int32?>(nil)
 
         func send<Request: InterBrokerRequest>(
             _ request: Request,
@@ -26,13 +30,17 @@ import Testing
                 groups.withLock { $0.formUnion(report.leaders.map(\.group)) }
                 answer = ReportLeadersResponse()
             case is ControllerDiscoverRequest:
+                guard target.id == 1 || hasRival.withLock({ $0 }) else { throw .missingAddress }
                 answer = ControllerDiscoverResponse(
-                    leaderID: 1,
+                    controllerID: ControllerID(target.id),
+                    clusterID: TestController.cluster,
+                    leaderID: ControllerID(target.id),
                     leaderAddress: target.address,
-                    epoch: 1,
+                    epoch: target.id == 1 ? 1 : 1_002,
                     members: [:]
                 )
             case is RegisterBrokerRequest:
+                chosen.withLock { $0 = target.id }
                 answer = RegisterBrokerResponse(
                     clusterID: TestController.cluster,
                     epoch: 1,
@@ -68,6 +76,29 @@ import Testing
         defer { work.cancel() }
         try await eventually("it is noticed") { troubles.current() == [.olderControllers] }
         #expect(try await broker.reference.run { $0.producerIDs.controllersAreOlder == true })
+        work.cancel()
+        await work.value
+        try await broker.stop()
+        executor.stop()
+    }
+
+    @Test func `a broker leaves a leader with older metadata for a newer one`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("orders")
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
+        var configuration = ControllerLink.Configuration.ofFirstBroker()
+        configuration.heartbeatInterval = .milliseconds(5)
+        configuration.controllers.append(InterBrokerTarget(id: 2, address: "rival:9190"))
+        let leader = Leader()
+        let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
+            leader
+        }
+        let work = Task { await link.run(for: broker.reference) }
+        defer { work.cancel() }
+        try await eventually("it follows the old one") { leader.chosen.withLock { $0 } == 1 }
+        leader.hasRival.withLock { $0 = true }
+        try await eventually("it follows the new one") { leader.chosen.withLock { $0 } == 2 }
         work.cancel()
         await work.value
         try await broker.stop()
