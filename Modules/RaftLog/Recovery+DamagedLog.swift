@@ -97,9 +97,13 @@ extension Recovery {
     /// cut short.
     ///
     /// Payloads go back to their places in the write-ahead log. Entries whose frame is lost have no
-    /// place there.
+    /// place there: an only copy keeps them in files of their own, if there is room.
     /// - Throws: `noRoomToRecover` if there might be no room to write such entries again.
-    func keepFound(_ entries: [WALEntry], _ wal: [WALScanner.File]) throws(RaftLogError) {
+    func keepFound(
+        _ entries: [WALEntry],
+        of store: GroupStore,
+        _ wal: [WALScanner.File]
+    ) throws(RaftLogError) {
         var changed: Set<Int> = []
         for entry in entries where entry.isDamaged && entry.segment == nil {
             guard let found = entry.found, found.count == entry.row.length,
@@ -116,6 +120,35 @@ extension Recovery {
         let free = try reading { () throws(DiskError) in try files.room(of: root).bytesFree }
         guard free >= needed else {
             throw .noRoomToRecover(path: "\(root)/wal", bytes: needed - free)
+        }
+        // The copy must not take the room that the start itself needs.
+        guard store.state.hasNoOtherVoter, free / 2 >= needed + UInt64(options.walFileBytes) else {
+            return
+        }
+        try reading { () throws(DiskError) in
+            do throws(DiskError) { try copyFound(entries, of: store) } catch {
+                guard error.isOutOfRoom else { throw error }
+            }
+        }
+    }
+
+    /// Writes the entries of lost frames to where the next ``SegmentSearch`` finds them; durably.
+    private func copyFound(_ entries: [WALEntry], of store: GroupStore) throws(DiskError) {
+        let path = "\(store.directory)/\(SegmentSearch.copiesName)"
+        if try files.kind(of: path) == nil { try files.makeDirectory(path) }
+        try files.syncDirectory(store.directory)
+        var (run, bytes, before) = (ArraySlice<LoggedEntry>(), 0, store.state.end)
+        for (place, entry) in entries.enumerated() {
+            if let payload = entry.found, !entry.isDamaged {
+                run.append(LoggedEntry(row: entry.row, payload: payload))
+                bytes += payload.count
+                // A run is copied in memory, so it must not be long.
+                let next = entries[(place + 1)...].first
+                let goesOn = next?.found != nil && next?.isDamaged == false
+                if goesOn, bytes < options.frameBytesMax { continue }
+                _ = try writer.restore(&run, store.header(writer, before: before), in: path)
+            }
+            (run, bytes, before) = ([], 0, LogPoint(after: entry.row))
         }
     }
 }

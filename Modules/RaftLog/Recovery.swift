@@ -48,7 +48,7 @@ struct Recovery {
     let files: any FileStore
     let options: RaftLogOptions
     let progress: RecoveryProgress
-    private let writer: SegmentWriter
+    let writer: SegmentWriter
     private let fileSystem: (any OpenFileSystem)?
 
     init(
@@ -308,7 +308,7 @@ struct Recovery {
             if folded.entries.contains(where: { !$0.isWhole }) {
                 let search = try SegmentSearch(path, folded.state.identity.group, files)
                 search.complete(&folded.entries, after: store.state.end)
-                try keepFound(folded.entries, wal)
+                try keepFound(folded.entries, of: store, wal)
                 for place in folded.entries.indices where folded.entries[place].found != nil {
                     folded.entries[place].segment = nil
                 }

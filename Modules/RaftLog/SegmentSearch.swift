@@ -11,28 +11,29 @@ import Raft
 ///
 /// - Thread: the one that recovers the directory, before anything is written to the segments.
 struct SegmentSearch {
-    private let directory: String
+    /// The folder in a group's directory in which a start keeps a copy of what it has found.
+    ///
+    /// By this ending it is removed when a start is complete.
+    static let copiesName = "found.tmp"
+
     private let group: RaftGroupID
     private let files: any FileStore
-    /// The first entries of all segments that lie there, newest first.
-    private let firsts: [LogIndex]
+    /// All segments that lie there, newest first, and then the copies of an unfinished start.
+    private var segments: [(directory: String, first: LogIndex)] = []
 
     init(
         _ directory: String,
         _ group: RaftGroupID,
         _ files: any FileStore
     ) throws(RaftLogError) {
-        self.directory = directory
         self.group = group
         self.files = files
-        guard try files.has(.directory, at: directory) else {
-            firsts = []
-            return
+        for path in [directory, "\(directory)/\(Self.copiesName)"] {
+            guard try files.has(.directory, at: path) else { return }
+            let names = try reading { () throws(DiskError) in try files.list(path) }
+            let firsts = names.filter { $0.hasSuffix(".entries") }.compactMap(SegmentPath.first)
+            segments += firsts.sorted(by: >).map { (path, $0) }
         }
-        let names = try reading { () throws(DiskError) in try files.list(directory) }
-        firsts = names.filter { $0.hasSuffix(".entries") }
-            .compactMap(SegmentPath.first)
-            .sorted(by: >)
     }
 
     /// Finds what is missing of a group's entries.
@@ -91,8 +92,8 @@ struct SegmentSearch {
 
     /// The newest whole entry at an index that is the right one.
     private func entry(at index: LogIndex, where isRight: (EntryRow) -> Bool) -> LoggedEntry? {
-        for first in firsts where first <= index {
-            guard var row = row(at: index, first), isRight(row) else { continue }
+        for (directory, first) in segments where first <= index {
+            guard var row = row(at: index, first, directory), isRight(row) else { continue }
             guard row.length > 0 else { return LoggedEntry(row: row, payload: .empty) }
             let ending = row.flags.contains(.side) ? "side" : "log"
             let path = SegmentPath.of(directory, first, ending)
@@ -106,7 +107,7 @@ struct SegmentSearch {
         return nil
     }
 
-    private func row(at index: LogIndex, _ first: LogIndex) -> EntryRow? {
+    private func row(at index: LogIndex, _ first: LogIndex, _ directory: String) -> EntryRow? {
         let position = SegmentPath.rowPosition(index, first: first)
         let path = SegmentPath.of(directory, first, "entries")
         guard let bytes = read(path, EntryRow.diskBytes, at: position) else { return nil }

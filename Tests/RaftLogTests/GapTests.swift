@@ -26,6 +26,17 @@ import Testing
             }
         }
     }
+
+    @Test func `a start that is cut short or finds no room costs an only copy nothing`() throws {
+        let count: UInt64 = TestSize.pick(quick: 5, usual: 15, all: 100)
+        for seed in 0..<count {
+            let history = try GapHistory(seed: seed)
+            guard let gap = try Gap(history, [:]) else { continue }
+            do { try gap.checkHinderedStarts() } catch {
+                Issue.record("\(error); seed \(seed), \(gap): \(history.steps)")
+            }
+        }
+    }
 }
 
 /// A copy of a history's files that has lost frames.
@@ -121,6 +132,37 @@ private struct Gap: CustomStringConvertible {
                 seen[group] = try again.consume(log).records
                 try require(seen[group]?.count == found.count + 2, "\(group) takes records")
             }
+        }
+    }
+
+    /// Holds a start after one that has failed to a start that nothing has hindered.
+    func checkHinderedStarts() throws {
+        let (options, whole) = (history.harness.options, files.copy())
+        let begin = whole.changeCount
+        guard let first = try? Harness(whole, options: options) else { return }
+        let changes = whole.changeCount - begin
+        let wanted = try first.groups.filter { $1.isSoleVoter && !$1.isSuspect }
+            .mapValues { try first.consume($0).records }
+        guard !wanted.isEmpty else { return }
+        for step in 0..<changes + 6 {
+            let files = files.copy()
+            if step < changes {
+                files.cut(at: files.changeCount + step + 1)
+            } else {
+                files.setCapacity(files.usedBytes + (step - changes) * 1_500)
+            }
+            _ = try? Harness(files, options: options)
+            files.restart(after: .nothing)
+            files.setCapacity(nil)
+            let again = try Harness(files, options: options)
+            for (group, records) in wanted {
+                let log = try #require(again.groups[group])
+                let place = "after step \(step) of \(changes)"
+                try require(!log.isSuspect, "\(group) goes on \(place): \(log.suspicion ?? "")")
+                let found = try again.consume(log).records
+                try require(records.allSatisfy(found.contains), "\(group) is whole \(place)")
+            }
+            try require(!files.paths.contains { $0.contains(".tmp/") }, "no copy is left")
         }
     }
 
