@@ -12,12 +12,14 @@ extension LogWriter.FramedPart {
     /// Whether a checkpoint has to follow; asked before the records are applied.
     ///
     /// What replaces a log leaves its files to the next checkpoint. And an only copy goes on after
-    /// frames were lost: so frames alone must not say that it has got other voters.
+    /// frames were lost: so frames alone must not say that it has got other voters. Nor must they
+    /// alone say that it has become the only one: it would wait for ever to be replaced.
     var needsCheckpoint: Bool {
         records.contains { record in
             guard case .configuration(let members, _) = record else { return record.replacesLog }
-            return store.state.hasNoOtherVoter
-                && members.voters.contains { $0 != store.identity.node }
+            let node = store.identity.node
+            if members.isAlone(node) { return !store.state.newestConfiguration.0.isAlone(node) }
+            return store.state.hasNoOtherVoter && members.voters.contains { $0 != node }
         }
     }
 }

@@ -158,6 +158,10 @@ final class GapHistory {
         let members = ConfState(voters: [log.identity.node] + others)
         let row = try commitEntry(log, .empty, type: .confChangeV2)
         truths[log.identity.group]?.changed = block
+        // Frames may be lost before the checkpoint of a new only copy is durable.
+        let writer = harness.directory.writer
+        if isAlone { writer.isCheckpointing = true }
+        defer { if isAlone { (writer.isCheckpointing, writer.owesCheckpoint) = (false, false) } }
         // As a rule the record shares its frame with the entry that confirms the new members.
         harness.directory.submit([log.prepare(configuration: members, at: row.index)]) { _ in }
         try submit(harness.prepare(log, term: row.term, [nil]))
