@@ -27,6 +27,8 @@ struct FoldedGroup: Sendable {
     var trusted: LogIndex
     /// The entries after that, in order and without gaps.
     var entries: [WALEntry] = []
+    /// The changes of members in the write-ahead log, also those before the log's beginning.
+    private(set) var changes: [WALEntry] = []
     /// Whether entries that the checkpoint knew were cut.
     var isCut = false
     /// Whether a vote or entries may be missing of which no later frame tells.
@@ -202,7 +204,7 @@ extension FoldedGroup {
             fitLostEntries(after: point)
             trusted = max(trusted, point.index)
         case .snapshot(let mark) where mark.replacesLog:
-            entries = []
+            (entries, changes) = ([], [])
             trusted = mark.point.index
             state.segments = []
             isCut = false
@@ -240,6 +242,8 @@ extension FoldedGroup {
         while let last = entries.last, last.row.index >= row.index { entries.removeLast() }
         state.append(row)
         entries.append(entry)
+        while let last = changes.last, last.row.index >= row.index { changes.removeLast() }
+        if row.type != .normal { changes.append(entry) }
     }
 
     /// The place before an entry at or before the end; nil if it is not known here.
@@ -296,6 +300,7 @@ extension FoldedGroup {
         guard index > state.hardState.commit, index > trusted, let place = place(before: index)
         else { return }
         while let last = entries.last, last.row.index >= index { entries.removeLast() }
+        changes.removeAll { $0.row.index >= index }
         state.terms.cut(from: index)
         state.end = place
     }

@@ -17,6 +17,33 @@ extension Recovery {
         return "bad frame at file \(first.file), byte \(first.position)\(more)"
     }
 
+    /// Makes a copy suspect that has lost a record of its members and would never notice.
+    ///
+    /// A start applies changes again only behind the newest state. No state is saved before the
+    /// members are durable: so the record of a change before it was in a missing frame.
+    func checkMembers(of folded: inout FoldedGroup, _ wal: [WALScanner.File]) throws(RaftLogError) {
+        let state = folded.state
+        let changes = folded.changes.filter { $0.row.index > state.newestConfiguration.1 }
+        // Nobody could replace an only voter.
+        guard !changes.isEmpty, state.suspicion == nil, !state.hasNoOtherVoter else { return }
+        let path = "\(root)/partitions/\(state.identity.directoryName)"
+        let states = StatePointFiles(directory: path, identity: state.identity, files: files)
+        let saved = try states.indexes() + states.recent.indexes()
+        let applied = saved.reduce(state.start.index, max)
+        for entry in changes where entry.row.index <= applied {
+            // A mere note changes nothing, and has no record.
+            if let payload = try? Self.payload(of: entry, wal, in: path, files),
+                let steps = try? ConfChange(bytes: payload.copyBytes()).changes,
+                !steps.isEmpty, steps.allSatisfy({ $0.type == .updateNode })
+            {
+                continue
+            }
+            folded.state.suspicion =
+                "its members from entry \(entry.row.index) on were in a damaged frame"
+            return
+        }
+    }
+
     /// Marks files that have shown damage, so that no later start uses them again.
     ///
     /// A later start still reads them: their content is needed until the next checkpoint is

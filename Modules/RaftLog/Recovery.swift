@@ -132,7 +132,10 @@ struct Recovery {
         try makeRoom(for: payloads, &scanner, from: checkpoint.replayFrom)
         for group in fold.groups.keys.sorted() {
             guard var folded = fold.groups[group] else { continue }
-            if fold.mayLackRecords { try findBeginning(of: &folded) }
+            if fold.mayLackRecords {
+                try findBeginning(of: &folded)
+                try checkMembers(of: &folded, scanner.files)
+            }
             recovered.stores[group] = try restore(folded, scanner.files, of: payloads)
             if recovered.stores.count % 100 == 0 {
                 progress.note("recovered \(recovered.stores.count) of \(fold.groups.count) groups")

@@ -40,6 +40,19 @@ import Testing
         return try #require(try Harness(harness.files, options: options).groups[1001])
     }
 
+    @Test(arguments: [false, true])
+    func `a copy is suspect if a state hides the change`(savesState: Bool) throws {
+        let three = NodeID(owner: 3, incarnation: 1)
+        let change = ConfChangeSingle(.addNode, three)
+        let log = try start(after: change, voters: [one, two, three], savesState: savesState)
+        #expect(log.isSuspect == savesState)
+    }
+
+    @Test func `a note needs no record`() throws {
+        let note = ConfChangeSingle(.updateNode, one)
+        #expect(try !start(after: note, voters: nil, savesState: true).isSuspect)
+    }
+
     @Test func `a copy that has become the only one goes on alone`() throws {
         let change = ConfChangeSingle(.removeNode, two)
         let log = try start(after: change, voters: [one], savesState: true)
