@@ -55,48 +55,24 @@ enum RecoveryHandlers {
             let text = "this needs feature level \(level): \(FeatureLevel.requirement(of: level))"
             return answer(request, places.map { ($0, .invalidRequest, text) })
         }
-        let verifies = !body.skipsVerification
-        recover(places[...], emptyAt, verifies: verifies, controllers, request.requester, []) {
-            answer(request, $0)
-        }
-    }
-
-    /// Recovers one partition after the other.
-    private static func recover(
-        _ places: ArraySlice<Place>,
-        _ emptyAt: Offset?,
-        verifies: Bool,
-        _ controllers: any ControllerAccess,
-        _ requester: Requester,
-        _ outcomes: [Outcome],
-        _ completion: @escaping ([Outcome]) -> Void
-    ) {
-        guard let place = places.first else { return completion(outcomes) }
-        let recovery = RecoverPartitionRequest(
-            topicName: place.topic,
-            partitionID: PartitionID(place.partition),
-            recovers: emptyAt == nil,
-            emptyAt: emptyAt,
-            verifies: verifies
-        )
-        controllers.ask(recovery, for: requester) { result in
-            var (error, message) = (KafkaError.requestTimedOut, "")
-            switch result {
-            case .failure(let refusal): message = refusal.description
-            case .success(let response):
-                error = KafkaError(code: response.errorCode)
-                message = response.message
-            }
-            recover(
-                places.dropFirst(),
-                emptyAt,
-                verifies: verifies,
-                controllers,
-                requester,
-                outcomes + [(place, error, message)],
-                completion
+        let election = UncleanElection(places) { place, done in
+            let recovery = RecoverPartitionRequest(
+                topicName: place.topic,
+                partitionID: PartitionID(place.partition),
+                recovers: emptyAt == nil,
+                emptyAt: emptyAt,
+                verifies: !body.skipsVerification
             )
+            controllers.ask(recovery, for: request.requester) { result in
+                switch result {
+                case .failure(let refusal): done(.requestTimedOut, refusal.description)
+                case .success(let response):
+                    done(KafkaError(code: response.errorCode), response.message)
+                }
+            }
         }
+        let time = TimeAmount.milliseconds(Int64(body.timeoutMs))
+        election.hold(atMost: time, on: broker.eventLoop) { answer(request, $0) }
     }
 
     private static func answer(
