@@ -1,4 +1,5 @@
 import Glibc
+import Synchronization
 
 /// What is said if a signal ends the tool.
 ///
@@ -21,6 +22,50 @@ public func saying(
     }
     defer { for number in numbers { signal(number, SIG_DFL) } }
     try await body()
+}
+
+/// A SIGINT or SIGTERM that was put off, so that a tool can stop in order.
+public struct Interruption: Error {
+    /// The signal that was put off; 0 if none has come.
+    private static let pending = Atomic<Int32>(0)
+    private let number: Int32
+
+    /// Runs `body`, which should call ``check()`` wherever it can stop.
+    ///
+    /// The first signal only writes a line to stderr. A second one ends the process at once.
+    public static func putOff<Value>(
+        saying line: String,
+        during body: () async throws -> Value
+    ) async rethrows -> Value {
+        lastWords = strdup("\(line)\n")
+        pending.store(0, ordering: .relaxed)
+        let numbers = [SIGINT, SIGTERM].filter { !isIgnored($0) }
+        for number in numbers {
+            signal(number) { number in
+                if Interruption.pending.exchange(number, ordering: .relaxed) != 0 {
+                    signal(number, SIG_DFL)
+                    raise(number)
+                } else if let text = lastWords {
+                    _ = write(STDERR_FILENO, text, strlen(text))
+                }
+            }
+        }
+        defer { for number in numbers { signal(number, SIG_DFL) } }
+        return try await body()
+    }
+
+    /// Throws if a signal was put off.
+    public static func check() throws(Interruption) {
+        let number = pending.load(ordering: .relaxed)
+        if number != 0 { throw Interruption(number: number) }
+    }
+
+    /// Ends the process by the signal: only then does a shell stop its script, too.
+    public func endProcess() -> Never {
+        // Not `raise`: the threads of tasks block signals.
+        kill(getpid(), number)
+        exit(128 + number)
+    }
 }
 
 /// A script's jobs in the background ignore SIGINT, and must go on doing so.

@@ -24,7 +24,9 @@ struct Retry: ToolCommand {
             group martlet-dead-letters. Letters that are named are sent whenever they are named. \
             Only one --all at a time works on a topic: another waits for it, for a minute or for \
             --timeout if that is longer. A run that is killed or paused keeps the topic until its \
-            session ends (45 s by default), and its last letters may be sent again.
+            session ends (45 s by default), and its last letters may be sent again. After Ctrl-C \
+            or SIGTERM it finishes the letters that are under way, and frees the topic; a second \
+            signal kills it.
 
             A half message that nobody has decided is left out without --commit-half-messages, \
             and stays in the list. A letter that its topic refuses, for instance as too large, or \
@@ -65,6 +67,7 @@ struct Retry: ToolCommand {
                 halves = try await all ? sendAll(source, by: sender) : sendNamed(source, by: sender)
             } catch {
                 await sender.close()
+                if let interruption = error as? Interruption { interruption.endProcess() }
                 throw error
             }
             await sender.close()
@@ -115,18 +118,22 @@ struct Retry: ToolCommand {
         guard ranges.contains(where: { !$0.offsets.isEmpty }) else { return 0 }
         let lock = GroupLock(topic, inGroup: RetriedLetters.group, of: source.client)
         try await acquire(lock)
-        do {
-            var halves = 0
-            let words = "the next run may wait for a minute, and send the last letters again"
-            try await saying(whenInterrupted: "martlet dead-letters: interrupted: \(words)") {
-                halves = try await sendAll(source, by: sender, holding: lock)
+        let line = """
+            martlet dead-letters: interrupted: finishing the letters that are under way. If you \
+            interrupt it again, the next run may wait for a minute, and send them again.
+            """
+        let halves = try await Interruption.putOff(saying: line) {
+            do {
+                let halves = try await sendAll(source, by: sender, holding: lock)
+                await lock.release()
+                return halves
+            } catch {
+                await lock.release()
+                throw error
             }
-            await lock.release()
-            return halves
-        } catch {
-            await lock.release()
-            throw error
         }
+        try Interruption.check()
+        return halves
     }
 
     private func acquire(_ lock: GroupLock) async throws {
@@ -154,6 +161,7 @@ struct Retry: ToolCommand {
         for range in try await source.ranges(withRetried: false) {
             var leftOut: [Int64] = []
             try await source.read(range.offsets, of: range.partition) { read, next in
+                try Interruption.check()
                 var rest = read.filter(range.waits)[...]
                 // A topic without letters gets no offsets.
                 guard !rest.isEmpty else { return }
@@ -171,6 +179,8 @@ struct Retry: ToolCommand {
                             advice: "Run it again. Its last letters may be sent twice."
                         )
                     }
+                    // All that was sent is noted now, so the next run repeats nothing.
+                    try Interruption.check()
                     guard !rest.isEmpty else { return }
                     let part = try await nextPart(of: rest, for: sender)
                     try await sender.send(part.filter { !isLeftOut($0) })

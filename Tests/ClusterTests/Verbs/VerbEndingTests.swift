@@ -90,6 +90,41 @@ extension ClusterTests {
             }
         }
 
+        @Test func `an interrupted retry frees its topic and doubles nothing`() async throws {
+            try await run("letters-interrupted") { cluster in
+                try await cluster.succeed("topic", "create letters closed --partitions 1")
+                // The run cannot end while this topic takes nothing.
+                try await cluster.succeed("topic", "alter closed --config min.insync.replicas=2")
+                for topic in ["a", "closed", "a"] {
+                    let headers = ["reason=x", "topic=\(topic)", "partition=0"]
+                        .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
+                    try await cluster.succeed("produce", "letters \(headers)", input: "\(topic)\n")
+                }
+                let log = "\(cluster.directory)/said"
+                let options = ["--timeout", "120", "--bootstrap", cluster.bootstrap]
+                let retry = try ChildProcess(
+                    Places.product("martlet-dead-letters"),
+                    ["retry", "letters", "--all"] + options,
+                    environment: commandEnvironment(),
+                    output: log,
+                    errors: log
+                )
+                defer { retry.end() }
+                try await eventually("the first letter is back", within: .seconds(60)) {
+                    try await cluster.succeed("consume", "a -e --from 200") == "a\n"
+                }
+                retry.send(SIGINT)
+                try await eventually("it has the signal") { readFile(log).contains("interrupted") }
+                try await cluster.succeed("topic", "alter closed --reset min.insync.replicas")
+                #expect(try await retry.waitForExit(within: .seconds(60)) == .signal(SIGINT))
+                #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\n")
+                let next = try await cluster.attempt("dead-letters", "retry letters --all")
+                #expect(next.isSuccess && !next.errors.contains("waiting"), "\(next.report)")
+                #expect(try await cluster.succeed("consume", "a -e --from 200") == "a\na\n")
+                #expect(try await cluster.succeed("consume", "closed -e --from 0") == "closed\n")
+            }
+        }
+
         @Test func `only the holder of a lock commits`() async throws {
             try await run("group-lock") { cluster in
                 let client = ClusterClient(bootstrap: [try #require(Address(cluster.bootstrap))])
