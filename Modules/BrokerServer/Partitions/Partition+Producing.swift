@@ -55,7 +55,7 @@ extension Partition {
         }
         if let producer {
             // Batches keep their order: this one may be behind others that wait.
-            if !isConfirmed, confirmations.contains(producer.producerID) {
+            if !isConfirmed, isBehindOthers(producer, ticket) {
                 return confirm(batch, producer, acknowledgement, ticket)
             }
             var usesTransactionsV2 = false
@@ -96,6 +96,11 @@ extension Partition {
         replica.propose(payload, acknowledgement, ticket)
         isProposing = false
         noteProposed(payload.count)
+    }
+
+    /// Whether earlier batches of the same producer and transactional id wait for a coordinator.
+    private func isBehindOthers(_ producer: ProducerBatch, _ ticket: ProposalTicket) -> Bool {
+        confirmations.contains(producer.producerID, as: produces.transactionalID(of: ticket) ?? "")
     }
 
     /// Whether `LateBatches` refuses a batch.

@@ -111,7 +111,9 @@ extension Partition {
     ) {
         guard leadership.isLeader, replica != nil else { return enter(.notLeaderOrFollower) }
         guard !transactionalID.isEmpty else { return enter(.invalidRequest) }
-        if !confirmations.contains(producerID), let known = producers.standing(of: producerID) {
+        if !confirmations.contains(producerID, as: transactionalID),
+            let known = producers.standing(of: producerID)
+        {
             if epoch < known.epoch { return enter(.invalidProducerEpoch) }
             // Rights were checked only for the transactional id: the producer must be its own.
             if known.isOpen, epoch == known.epoch,
@@ -137,8 +139,8 @@ extension Partition {
     ) {
         let standing = producers.standing(of: question.producerID)
         let openEpoch = standing?.isOpen == true ? standing?.epoch : nil
-        guard confirmations.contains(question.producerID) || hasRoom(for: question, openEpoch)
-        else { return enter(.policyViolation) }
+        let isAsked = confirmations.contains(question.producerID, as: question.transactionalID)
+        guard isAsked || hasRoom(for: question, openEpoch) else { return enter(.policyViolation) }
         switch confirmations.wait(for: question, isOpen: openEpoch != nil, enter) {
         case .asks(let question, let number): ask(question, number)
         case .waits: break
@@ -169,7 +171,7 @@ extension Partition {
     private func ask(_ question: TransactionConfirmations.Question, _ number: UInt64) {
         let answer = { [weak self] (error: KafkaError) in
             guard let self else { return }
-            take(error, of: question.producerID, number)
+            take(error, for: question, number)
         }
         guard let verifier = produces.shard.transactionVerifier else {
             return answer(TransactionRefusals.error)
@@ -185,8 +187,12 @@ extension Partition {
         )
     }
 
-    private func take(_ error: KafkaError, of producerID: Int64, _ number: UInt64) {
-        switch confirmations.answer(error, of: producerID, number) {
+    private func take(
+        _ error: KafkaError,
+        for asked: TransactionConfirmations.Question,
+        _ number: UInt64
+    ) {
+        switch confirmations.answer(error, to: asked, number) {
         case .stale: break
         case .askAgain(let question, let number): ask(question, number)
         case .settled(let question, let waiting):

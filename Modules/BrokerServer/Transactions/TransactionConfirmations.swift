@@ -8,6 +8,9 @@ import NIOCore
 /// places. An answer that was given before the producer's last marker was written says nothing: the
 /// transaction that it confirms may be over.
 ///
+/// Any client can name any producer. So each transactional id has a question of its own: with one
+/// for the producer, a stranger could keep the owner out by asking all the time.
+///
 /// - Invariant: what waits is called once, in the order in which it came.
 struct TransactionConfirmations {
     /// What a coordinator is asked.
@@ -30,9 +33,19 @@ struct TransactionConfirmations {
         var asked: NIODeadline
         /// Whether a marker has come since the question, so that a yes proves nothing.
         var isVoid = false
-        /// Whether the producer has no transaction open here.
-        var begins: Bool
         var waiting: [Waiting]
+    }
+
+    /// A transactional id as a key, by its bytes: a client can make a `String` slow to hash.
+    private struct Name: Hashable {
+        let id: String
+
+        static func == (one: Name, other: Name) -> Bool { one.id.hasBytes(of: other.id) }
+
+        func hash(into hasher: inout Hasher) {
+            var text = id
+            text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
+        }
     }
 
     /// An idempotent producer has at most five requests under way, and may have sent them again.
@@ -42,21 +55,27 @@ struct TransactionConfirmations {
     /// A longer id is not kept in each partition: the coordinator is asked for every batch.
     private static let keptIDBytesMax = 512
 
-    private var pending: [Int64: Pending] = [:]
+    /// By producer and transactional id; no inner table is empty.
+    private var pending: [Int64: [Name: Pending]] = [:]
     private var lastNumber: UInt64 = 0
     /// What each producer was confirmed for, until its marker comes.
     private var confirmed: [Int64: Question] = [:]
     /// How many of the questions in both tables each user has asked.
     private var counts: [Principal: Int] = [:]
+    /// The producers that wait and have no transaction open here.
+    private var beginners: Set<Int64> = []
+
     /// How many producers wait that have no transaction open here.
-    private(set) var beginning = 0
+    var beginning: Int { beginners.count }
 
     /// How many transactions of a user wait, or were confirmed by this leader and have not ended.
     func count(of user: Principal) -> Int { counts[user] ?? 0 }
 
-    /// Whether something of a producer waits.
-    func contains(_ producerID: Int64) -> Bool {
-        !pending.isEmpty && pending[producerID] != nil
+    /// Whether something of a producer waits under a transactional id; under any if that is empty.
+    func contains(_ producerID: Int64, as id: @autoclosure () -> String) -> Bool {
+        guard !pending.isEmpty, let all = pending[producerID] else { return false }
+        let name = Name(id: id())
+        return name.id.isEmpty || all[name] != nil
     }
 
     /// Whose transaction a producer was confirmed for by this leader; nil if that is not known.
@@ -74,7 +93,7 @@ struct TransactionConfirmations {
         case asks(Question, number: UInt64)
         /// It waits for an answer that is on its way.
         case waits
-        /// It does not: too much waits already, or the answer will be about another transaction.
+        /// It does not: too much waits already.
         case refused
     }
 
@@ -87,24 +106,23 @@ struct TransactionConfirmations {
         at now: NIODeadline = .now(),
         _ enter: @escaping (KafkaError) -> Void
     ) -> Wait {
-        guard var known = pending.removeValue(forKey: question.producerID) else {
-            pending[question.producerID] = Pending(
+        var name = Name(id: question.transactionalID)
+        // A batch without a transaction names none, and only keeps its place.
+        if name.id.isEmpty, let other = pending[question.producerID]?.keys.first { name = other }
+        guard var known = pending[question.producerID]?.removeValue(forKey: name) else {
+            let number = nextNumber()
+            pending[question.producerID, default: [:]][name] = Pending(
                 question: question,
-                number: nextNumber(),
+                number: number,
                 asked: now,
-                begins: !isOpen,
                 waiting: [(question.epoch, enter)]
             )
-            if !isOpen { beginning += 1 }
+            if !isOpen { beginners.insert(question.producerID) }
             count(question, 1)
-            return .asks(question, number: lastNumber)
+            return .asks(question, number: number)
         }
-        defer { pending[question.producerID] = known }
-        // A batch without a transaction names none, and only keeps its place.
-        let id = question.transactionalID
-        guard known.waiting.count < Self.waitingMax,
-            id.isEmpty || id == known.question.transactionalID
-        else { return .refused }
+        defer { pending[question.producerID]?[name] = known }
+        guard known.waiting.count < Self.waitingMax else { return .refused }
         known.waiting.append((question.epoch, enter))
         guard now > known.asked + Self.patience else { return .waits }
         (known.number, known.asked, known.isVoid) = (nextNumber(), now, false)
@@ -114,10 +132,9 @@ struct TransactionConfirmations {
     /// A marker of the producer is on its way into the log.
     mutating func void(_ producerID: Int64) {
         count(confirmed.removeValue(forKey: producerID), -1)
-        guard contains(producerID) else { return }
-        if pending[producerID]?.begins == false { beginning += 1 }
-        pending[producerID]?.begins = true
-        pending[producerID]?.isVoid = true
+        guard let names = pending[producerID]?.keys else { return }
+        beginners.insert(producerID)
+        for name in names { pending[producerID]?[name]?.isVoid = true }
     }
 
     /// What an answer means.
@@ -133,14 +150,17 @@ struct TransactionConfirmations {
     /// Takes an answer to the question with a number.
     mutating func answer(
         _ error: KafkaError,
-        of producerID: Int64,
+        to question: Question,
         _ number: UInt64,
         at now: NIODeadline = .now()
     ) -> Answer {
-        guard let known = pending[producerID], known.number == number else { return .stale }
+        let (producerID, name) = (question.producerID, Name(id: question.transactionalID))
+        guard let known = pending[producerID]?[name], known.number == number else { return .stale }
         guard error == .none, known.isVoid else {
-            pending[producerID] = nil
-            if known.begins { beginning -= 1 }
+            pending[producerID]?[name] = nil
+            pending[producerID]?.shrinkIfSparse()
+            if pending[producerID]?.isEmpty == true { pending[producerID] = nil }
+            if error == .none || pending[producerID] == nil { beginners.remove(producerID) }
             if error == .none {
                 var kept = known.question
                 if kept.transactionalID.utf8.count > Self.keptIDBytesMax {
@@ -153,18 +173,18 @@ struct TransactionConfirmations {
             return .settled(known.question, known.waiting)
         }
         let next = nextNumber()
-        pending[producerID]?.number = next
-        pending[producerID]?.asked = now
-        pending[producerID]?.isVoid = false
+        pending[producerID]?[name]?.number = next
+        pending[producerID]?[name]?.asked = now
+        pending[producerID]?[name]?.isVoid = false
         return .askAgain(known.question, number: next)
     }
 
     /// Forgets all confirmations, and returns the waiting batches for the caller to refuse.
     mutating func takeAll() -> [Waiting] {
-        (confirmed, counts, beginning) = ([:], [:], 0)
+        (confirmed, counts, beginners) = ([:], [:], [])
         guard !pending.isEmpty else { return [] }
         defer { pending = [:] }
-        return pending.values.flatMap(\.waiting)
+        return pending.values.flatMap { $0.values.flatMap(\.waiting) }
     }
 
     private mutating func count(_ question: Question?, _ change: Int) {

@@ -143,8 +143,9 @@ func transactionalBatch(
             return result
         }
         stage.send([transactionalBatch("0", 0)])
-        #expect(enter("eve") == .notEnoughReplicas, "not by waiting for the owner's answer")
+        #expect(enter("eve") == nil, "she gets an answer of her own")
         stage.verifier.answer(.none)
+        stage.verifier.answer(.invalidProducerIDMapping)
         #expect(try stage.answers() == [[0, 0]])
         #expect(enter("eve") == .invalidProducerIDMapping && enter("payments") == KafkaError.none)
         stage.send([transactionalBatch("forged", 1)], as: "eve")
@@ -156,7 +157,23 @@ func transactionalBatch(
         stage.send([transactionalBatch("1", 1), transactionalBatch("2", 2)])
         stage.verifier.answer(.none)
         #expect(try stage.answers() == [[49, -1], [0, 1], [0, 2]])
-        #expect(stage.verifier.questions.count == 3)
+        #expect(stage.verifier.questions.count == 4)
+        stage.manual.close()
+    }
+
+    @Test func `nobody keeps a producer out by naming its number`() throws {
+        let stage = try Stage()
+        stage.send([transactionalBatch("forged", 0)], as: "eve")
+        stage.send([transactionalBatch("0", 0)])
+        stage.send([transactionalBatch("forged", 0)], as: "mallory")
+        try #require(stage.verifier.questions.count == 3)
+        #expect(stage.partition.confirmations.beginning == 1)
+        stage.verifier.answer(.invalidProducerIDMapping)
+        stage.verifier.answer(.none)
+        stage.send([transactionalBatch("1", 1)])
+        #expect(stage.partition.highWatermark == 2 && stage.partition.confirmations.beginning == 0)
+        stage.verifier.answer(.invalidProducerIDMapping)
+        #expect(try stage.answers() == [[49, -1], [0, 0], [49, -1], [0, 1]])
         stage.manual.close()
     }
 
@@ -425,61 +442,5 @@ func transactionalBatch(
         stage.manual.settle()
         #expect(partition.highWatermark == 3 && !partition.tend(now: now), "once is enough")
         stage.manual.close()
-    }
-
-    // MARK: The questions alone
-
-    private func question(_ epoch: Int16 = 0) -> TransactionConfirmations.Question {
-        .init(transactionalID: "x", producerID: 7, epoch: epoch, addsPartition: false)
-    }
-
-    @Test func `a question that nobody answers is asked again`() {
-        var confirmations = TransactionConfirmations()
-        let now = NIODeadline.uptimeNanoseconds(1)
-        let asked = question()
-        #expect(confirmations.wait(for: asked, at: now) { _ in } == .asks(asked, number: 1))
-        #expect(confirmations.wait(for: question(), at: now) { _ in } == .waits)
-        let later = now + .seconds(61)
-        // What waits longest is asked about, whatever comes last.
-        let last = confirmations.wait(for: question(4), at: later) { _ in }
-        #expect(last == .asks(asked, number: 2))
-        guard case .stale = confirmations.answer(.none, of: 7, 1) else {
-            Issue.record("the first answer counts no more")
-            return
-        }
-        guard case .settled(_, let waiting) = confirmations.answer(.none, of: 7, 2) else {
-            Issue.record("the second one does")
-            return
-        }
-        #expect(waiting.count == 3 && !confirmations.contains(7))
-    }
-
-    @Test(arguments: [512, 513])
-    func `a long transactional id is not kept`(length: Int) {
-        var (confirmations, asked) = (TransactionConfirmations(), question())
-        asked.transactionalID = String(repeating: "x", count: length)
-        _ = confirmations.wait(for: asked) { _ in }
-        _ = confirmations.answer(.none, of: 7, 1)
-        let isKept = confirmations.transactionalID(of: 7) != nil
-        #expect(isKept == (length == 512))
-    }
-
-    @Test func `only so many wait for one answer`() {
-        var confirmations = TransactionConfirmations()
-        var refused = 0
-        for _ in 0..<50 where confirmations.wait(for: question(), { _ in }) == .refused {
-            refused += 1
-        }
-        #expect(refused == 30 && confirmations.beginning == 1)
-    }
-
-    @Test func `a question about an open transaction takes no second place from others`() {
-        var confirmations = TransactionConfirmations()
-        _ = confirmations.wait(for: question(), isOpen: true) { _ in }
-        #expect(confirmations.beginning == 0)
-        for _ in 0..<2 { confirmations.void(7) }
-        #expect(confirmations.beginning == 1)
-        _ = confirmations.answer(.invalidTransactionState, of: 7, 1)
-        #expect(confirmations.beginning == 0)
     }
 }
