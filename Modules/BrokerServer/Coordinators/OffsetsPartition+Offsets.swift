@@ -88,7 +88,9 @@ extension OffsetsPartition {
         let growths = zip(offsets, checks).map { one, error in
             error == nil ? growth(of: id, by: one, of: transaction?.producerID) : 0
         }
-        if !takeRoom(growths.reduce(0, +), of: .offsets, for: id) {
+        let needed = growths.reduce(0, +)
+        let hasRoom = takeRoom(needed, of: .offsets, for: id)
+        if !hasRoom {
             checks = zip(checks, growths).map { $1 > 0 ? .invalidCommitOffsetSize : $0 }
         }
         let accepted = zip(offsets, checks).filter { $0.1 == nil }.map { $0.0 }
@@ -98,7 +100,11 @@ extension OffsetsPartition {
         }
         let places = accepted.map { OffsetPlace(topic: $0.topic, partition: $0.partition) }
         for place in places { committing[id, default: [:]][place, default: 0] += 1 }
+        // Plain commits replace each other, but those of many transactions add up.
+        let bytes = hasRoom && transaction != nil ? needed : 0
+        if bytes > 0 { committingBytes[id, default: 0] += bytes }
         write(records, in: transaction) { [weak self] error in
+            if bytes > 0 { self?.committingBytes[id]? -= bytes }
             self?.committed(places, of: id)
             completion(checks.map { $0 ?? error })
         }
@@ -127,7 +133,7 @@ extension OffsetsPartition {
             committing[id]?[place, default: 1] -= 1
             if committing[id]?[place] == 0 { committing[id]?[place] = nil }
         }
-        if committing[id]?.isEmpty == true { committing[id] = nil }
+        if committing[id]?.isEmpty == true { (committing[id], committingBytes[id]) = (nil, nil) }
     }
 
     /// Hands out what the group has committed, once it is sure that nothing newer exists.

@@ -118,7 +118,7 @@ extension OffsetsPartition {
 
     /// Adds up each table by itself: names can be long, and a look-up would hash them.
     private func countBytes() -> Int {
-        var (count, stored, live) = (0, 0, 0)
+        var (count, stored, live) = (committingBytes.values.reduce(0, +), 0, 0)
         for (id, group) in store.groups {
             count += id.utf8.count + group.allOffsetBytes(of: id)
             stored += group.imageBytes
@@ -135,7 +135,8 @@ extension OffsetsPartition {
         let stored = store.groups[id]
         let live = (groups[id]?.liveBytes ?? 0) + (modern[id]?.group.liveBytes ?? 0)
         let members = max(stored?.imageBytes ?? 0, live)
-        return (id.utf8.count + (stored?.allOffsetBytes(of: id) ?? 0) + members, members)
+        let offsets = (stored?.allOffsetBytes(of: id) ?? 0) + committingBytes[id, default: 0]
+        return (id.utf8.count + offsets + members, members)
     }
 }
 
@@ -280,6 +281,9 @@ extension OffsetsPartition {
         // One transaction may always renew an offset; each further one needs room of its own.
         if let producer, let pending = store.groups[id]?.pending[place] {
             old = pending[producer]?.offset
+        } else if producer != nil, committing[id]?[place] != nil {
+            // The first one may still be on its way into the log.
+            old = nil
         }
         guard let old else { return one.offset.byteCount + GroupRoom.nameBytes(of: id) }
         return max(0, one.offset.byteCount - old.byteCount)

@@ -92,6 +92,27 @@ import Testing
         #expect(driver.sync(member, generation: 2).value?.assignment == Array("all".utf8))
     }
 
+    @Test func `transactions that commit at the same time need room together`() {
+        let driver = start()
+        #expect(driver.commit(1, metadata: note).value == [nil])
+        driver.log.commitsAtOnce = false
+        let answers = (Int64(0)..<50).map { producer in
+            let transaction = OffsetsTransaction(
+                transactionalID: "x\(producer)",
+                producerID: producer,
+                producerEpoch: 0,
+                usesTransactionsV2: false
+            )
+            return driver.commit(2, metadata: note, transaction: transaction)
+        }
+        driver.log.commit()
+        driver.log.commitsAtOnce = true
+        let taken = answers.count { $0.value == [nil] }
+        #expect(taken == Self.limit / 2 / 4_064 && driver.table.committingBytes.isEmpty)
+        driver.wait(seconds: 1)
+        #expect(driver.commit(1, in: "other", metadata: note).value == [nil])
+    }
+
     @Test func `one group takes half of the room at most`() {
         let driver = start()
         let taken = (0..<50).count {
