@@ -283,7 +283,10 @@ let modules: [Target] = [
 let verbs: [Target] = [
     verb("acl", ["KafkaClient", "Model", "Security"]),
     verb("audit", ["JournalHistory", "KafkaClient", "Model"]),
-    verb("cert", ["Certificates", "KafkaClient", "Model", "Settings", nioCore, nioPosix, nioSSL]),
+    verb(
+        "cert",
+        ["Certificates", "KafkaClient", "Model", "Settings", "TLS", nioCore, nioPosix, nioSSL]
+    ),
     verb("user", ["KafkaClient", "Model"]),
     verb("topic", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),
     verb("group", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),

@@ -166,6 +166,8 @@ import Testing
             "\n# a comment\n0A:1b:2C\r\nserial=00FF # lost\n  0x12  \n0\n"
         )
         #expect(try SerialNumber.list(folder.file("list")) == ["a1b2c", "ff", "12", "0"])
+        let file = SerialNumber.read("0A1b.crt".utf8)
+        #expect(file.serial == "a1b" && !file.isValid)
         try folder.write("list", "12\nno number\n")
         #expect(throws: TLSError.noSerialNumber(path: folder.file("list"), line: 2)) {
             try SerialNumber.list(folder.file("list"))

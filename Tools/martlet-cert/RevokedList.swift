@@ -1,3 +1,5 @@
+import TLS
+
 /// A list of revoked certificates: each line begins with a serial number, or is a comment.
 enum RevokedList {
     /// The serial numbers in a list, as ``serial(_:)`` spells them.
@@ -5,14 +7,8 @@ enum RevokedList {
         Set(text.split(whereSeparator: \.isNewline).map { serial($0) }.filter { !$0.isEmpty })
     }
 
-    /// The serial number that a text begins with, in one spelling.
-    ///
-    /// It takes every spelling that the daemons take: see `SerialNumber.list`.
+    /// The serial number that a text begins with, as the daemons spell it; empty if there is none.
     static func serial(_ text: some StringProtocol) -> String {
-        var plain = text.prefix { $0 != "#" }.lowercased().filter { !$0.isWhitespace && $0 != ":" }
-        for prefix in ["serial=", "0x"] where plain.hasPrefix(prefix) {
-            plain.removeFirst(prefix.count)
-        }
-        return String(plain.prefix(while: \.isHexDigit).drop { $0 == "0" })
+        SerialNumber.read(text.utf8).serial ?? ""
     }
 }
