@@ -102,6 +102,7 @@ extension SettingsReader {
         for (name, group) in groups {
             guard let one = group.clientListener(name) else { continue }
             group.check(one)
+            // `listenerConflict` finds more, but only for --check-config, and names no line.
             if found.contains(where: { $0.address == one.address && one.address.port != 0 }) {
                 problems.add(group.line("address"), "two client_listeners are on \(one.address)")
             }
