@@ -110,8 +110,9 @@ extension ClusterTests {
                 )
                 try #require(accepted.isSuccess, "\(accepted.report)")
                 try broker.start()
-                try await broker.untilLogged("from the time when it was the only one")
+                try await broker.waitUntilReady()
                 if brokers == "1,2" {
+                    try await broker.untilLogged("from the time when it was the only one")
                     try await eventually("the recovery", within: .seconds(60)) {
                         let order = ["recover", "orders/0", "--yes"]
                         let program = try Places.product("martlet-topic")
