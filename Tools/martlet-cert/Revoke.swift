@@ -47,7 +47,11 @@ struct Revoke: ToolCommand {
         }
         guard unknown.isEmpty else {
             let names = "\(unknown.joined(separator: ", ")) \(unknown.count == 1 ? "has" : "have")"
-            throw ToolFailure(.refused, "\(names) no certificate that is not revoked")
+            throw ToolFailure(
+                .refused,
+                "\(names) no certificate here, or only revoked ones",
+                advice: "Check the spelling: a mistyped name or number shuts nobody out."
+            )
         }
     }
 

@@ -1,4 +1,5 @@
 import Certificates
+import TLS
 import ToolSupport
 
 /// A certificate authority in a folder: its key, and everything that it has signed.
@@ -84,15 +85,15 @@ struct StoredAuthority {
     ///
     /// - Parameter name: a machine's or client's name, or a serial number; nil for all.
     func issued(to name: String? = nil) throws -> [Certificate] {
-        // openssl and browsers show capitals, or colons.
-        let serial: String? = name?.lowercased().filter { $0 != ":" }
+        let (serial, isSerial) = SerialNumber.read((name ?? "").utf8)
         return try SmallFiles.names(in: "\(folder)/issued").compactMap { file in
             guard file.hasSuffix(".crt"), let text = try SmallFiles.read("\(folder)/issued/\(file)")
             else { return nil }
             let found = try certificates(of: "\(folder)/issued/\(file)") {
                 try Certificate(pem: text)
             }
-            let isMeant = name == nil || found.owner == name || found.serial == serial
+            let hasSerial = isSerial && RevokedList.serial(found.serial) == serial
+            let isMeant = name == nil || found.owner == name || hasSerial
             return try isMeant && !hasRevoked(found) ? found : nil
         }
     }

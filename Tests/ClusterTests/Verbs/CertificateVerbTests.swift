@@ -279,6 +279,9 @@ extension ClusterTests {
                 let serial = try desk.certificate("clients/app/client.crt").serial
                 let shown = "\(serial.prefix(2)):\(serial.dropFirst(2))".uppercased()
                 #expect(try await desk.done("revoke", shown).contains("revoked \(serial)"))
+                _ = try await desk.done("init", "--client", "other")
+                let other = try desk.certificate("clients/other/client.crt").serial
+                #expect(try await desk.done("revoke", "serial=00\(other)").contains(other))
             }
         }
 
