@@ -34,6 +34,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
             hearsBrokers: hearsBrokers == true ? true : nil,
             settings: settings
         )
+        // Before the places: a replica that is added in between must not look like a removed one.
+        let incarnations = store.metadata.controllerIncarnations
         return ControllerDiscoverResponse(
             controllerID: id,
             clusterID: cluster,
@@ -49,7 +51,7 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
             nodeID: store.node,
             replicas: cluster == nil ? [] : store.places,
             incarnations: Dictionary(
-                store.metadata.controllerIncarnations.map { ("\($0.id)", $0.last) },
+                incarnations.map { ("\($0.id)", $0.last) },
                 uniquingKeysWith: { first, _ in first }
             ),
             featureLevel: FeatureLevel.newest,
