@@ -119,8 +119,9 @@ struct Retry: ToolCommand {
         let lock = GroupLock(topic, inGroup: RetriedLetters.group, of: source.client)
         try await acquire(lock)
         let line = """
-            martlet dead-letters: interrupted: finishing the letters that are under way. If you \
-            interrupt it again, the next run may wait for a minute, and send them again.
+            martlet dead-letters: interrupted: finishing the letters that are under way. If that \
+            fails, or you interrupt it again, the next run may wait for a minute, and send them \
+            again.
             """
         let halves = try await Interruption.putOff(saying: line) {
             do {

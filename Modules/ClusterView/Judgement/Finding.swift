@@ -231,7 +231,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                 ? "A new topic or an election takes a few seconds: look again first. "
                     + "All of these brokers run: see that they reach each other's peer addresses. "
                     + "If a broker lacks a disk or a partition's folder, put it back and restart "
-                    + "the broker. "
+                    + "the broker. A copy out of a backup may count as lost: see its journal. "
                 : "Bring back broker \(Words.list(away)). "
             return Finding(
                 what: "No leader, neither read nor written: \(shortage.name).",
