@@ -384,7 +384,24 @@ enum PartitionRecovery {
                 """
             )
         }
+        try requireOneHistory(usable)
         return best
+    }
+
+    /// Throws if a held copy is longer than the voters, which were filled after its backup.
+    ///
+    /// It has then taken records of its own, and only an operator can say which ones count.
+    private static func requireOneHistory(_ usable: [PartitionCopy]) throws(RequestFailure) {
+        let voter = usable.first { $0.state?.isVoter == true && $0.state?.endOffset != 0 }
+        guard let voter, let held = usable.first(where: isHeld) else { return }
+        throw RequestFailure(
+            .invalidRequest,
+            """
+            the copy on broker \(held.node.broker) is from a backup, but longer than the newer one \
+            on broker \(voter.node.broker): each may have records that the other lacks. Stop the \
+            broker whose copy you give up, usually \(held.node.broker), and ask again
+            """
+        )
     }
 
     /// Whether a copy out of a backup was the only voter at that time, and does not vote now.
@@ -392,13 +409,13 @@ enum PartitionRecovery {
         copy.state?.isVoter == false && copy.state?.voterLists == [[copy.node]]
     }
 
-    /// Whether a copy is held, and a voter has as many records.
+    /// Whether a copy is held, and another has more records, or a voter has as many.
     ///
     /// Its last term says nothing: it has led alone at each start that the controllers refused.
     private static func isOutgrown(_ copy: PartitionCopy, by others: [PartitionCopy]) -> Bool {
         guard isHeld(copy), let own = copy.state else { return false }
         return others.compactMap(\.state).contains {
-            $0.isVoter == true && $0.endOffset >= own.endOffset
+            $0.endOffset > own.endOffset || ($0.isVoter == true && $0.endOffset == own.endOffset)
         }
     }
 

@@ -71,6 +71,24 @@ import Testing
         }
     }
 
+    @Test func `a backup that has led again never wins over newer records by itself`() throws {
+        let nodes = [1, 2].map { NodeID(owner: $0, incarnation: 1) }
+        var held = state(term: 9, index: 140, isVoter: false)
+        held.voterLists = [[nodes[0]]]
+        var newer = state(index: 100, isVoter: true)
+        newer.voterLists = [nodes]
+        let (backup, voter) = (copy(1, held), copy(2, newer))
+        let refusal = #expect(throws: RequestFailure.self) {
+            try PartitionRecovery.best(of: [backup, voter])
+        }
+        #expect(refusal?.message.contains("usually 1") == true)
+        #expect(try PartitionRecovery.best(of: [copy(1, nil), voter]) == voter)
+        let empty = copy(2, state(index: 0, isVoter: true))
+        #expect(try PartitionRecovery.best(of: [backup, empty]) == backup)
+        let learner = copy(2, state(index: 141, isVoter: false))
+        #expect(try PartitionRecovery.best(of: [backup, learner]) == learner)
+    }
+
     @Test func `a majority of all copies is not enough while members change jointly`() throws {
         func nodes(_ ids: Int32...) -> [NodeID] { ids.map { NodeID(owner: $0, incarnation: 1) } }
         var held = state(index: 90, isVoter: true)
