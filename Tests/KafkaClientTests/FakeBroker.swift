@@ -40,8 +40,10 @@ final class FakeBroker: Sendable {
         var topics: [String: [Partition]] = [:]
         /// The topics that a client which names them may not describe.
         var hiddenTopics: Set<String> = []
-        /// The topics whose settings may not be read; the others have none.
+        /// The topics whose settings may not be read.
         var hiddenSettings: Set<String> = []
+        /// The settings that all topics share, after each change; the last ones count.
+        var settings: [[String: String]] = []
         /// The id of the topic "orders"; the others have none.
         var ordersID = ShareGroup.topicID
         var nextProducerID: Int64 = 1000

@@ -27,6 +27,8 @@ extension FakeConnection {
             return epochEnds(try OffsetForLeaderEpochRequest(reading: &reader, version: version))
         case .describeConfigs:
             return settings(try DescribeConfigsRequest(reading: &reader, version: version))
+        case .incrementalAlterConfigs:
+            return alter(try IncrementalAlterConfigsRequest(reading: &reader, version: version))
         case .listGroups:
             var response = ListGroupsResponse()
             response.groups = state.groups.keys.map { name in

@@ -48,7 +48,28 @@ extension FakeConnection {
             if state.hiddenSettings.contains(resource.resourceName) {
                 answer.errorCode = KafkaError.topicAuthorizationFailed.rawValue
             }
+            answer.configs = (state.settings.last ?? [:]).map { name, value in
+                var config = DescribeConfigsResponse.DescribeConfigsResult
+                    .DescribeConfigsResourceResult()
+                (config.name, config.value, config.configSource) = (name, value, 1)
+                return config
+            }
             response.results.append(answer)
+        }
+        return response
+    }
+
+    /// Changes settings, unless one of them is called "unknown".
+    func alter(_ request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
+        var response = IncrementalAlterConfigsResponse()
+        response.responses = [.init()]
+        let changes = request.resources.flatMap(\.configs)
+        if changes.contains(where: { $0.name == "unknown" }) {
+            response.responses[0].errorCode = KafkaError.invalidConfig.rawValue
+        } else if !request.validateOnly {
+            var settings = state.settings.last ?? [:]
+            for change in changes { settings[change.name] = change.value }
+            state.settings.append(settings)
         }
         return response
     }

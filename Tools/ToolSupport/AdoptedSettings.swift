@@ -84,13 +84,19 @@ extension ClusterClient {
     /// What this cluster does not take is left out; `tell` learns which setting, and why. Settings
     /// that would change the records are left out, too, while they are written.
     ///
-    /// - Parameter isWritten: whether all records are there, so that the rest may follow.
+    /// All is changed in one step. A mix of old and new settings may delete records that both keep,
+    /// as `cleanup.policy=delete` does with a `retention.ms` that compaction has ignored.
+    ///
+    /// - Parameters:
+    ///   - isWritten: whether all records are there, so that the rest may follow.
+    ///   - lost: what is reset in that step, if there is one and the cluster allows it.
     /// - Returns: the settings that the cluster has refused.
     @discardableResult
     public func adopt(
         _ settings: [String: String],
         for topic: TopicDescription,
         isWritten: Bool = false,
+        resetting lost: [String] = [],
         tell: (String) -> Void
     ) async throws(KafkaClientError) -> [String: String] {
         var changes: [(name: String, value: String)] = []
@@ -103,17 +109,39 @@ extension ClusterClient {
                 changes.append((name, value))
             }
         }
+        let names = [topic.name]
         guard !changes.isEmpty,
-            let error = try await alter(topics: [topic.name], set: changes).first?.error
+            try await alter(topics: names, set: changes, reset: lost).first?.error != nil
         else { return [:] }
+        return try await alterWhatIsTaken(of: names, set: changes, reset: lost, tell: tell)
+    }
+
+    /// Asks which changes the cluster takes, makes these together, and gives the refused settings.
+    private func alterWhatIsTaken(
+        of topics: [String],
+        set changes: [(name: String, value: String)],
+        reset lost: [String],
+        tell: (String) -> Void
+    ) async throws(KafkaClientError) -> [String: String] {
+        var set: [(name: String, value: String)] = []
         var refused: [String: String] = [:]
-        for change in changes {
-            let reason =
-                changes.count == 1
-                ? error : try await alter(topics: [topic.name], set: [change]).first?.error
-            guard let reason else { continue }
+        func refuse(_ change: (name: String, value: String), _ reason: KafkaClientError) {
             tell("\(change.name)=\(change.value): \(reason)")
             refused[change.name] = change.value
+        }
+        for change in changes {
+            let trial = try await alter(topics: topics, set: set + [change], validateOnly: true)
+            if let reason = trial.first?.error { refuse(change, reason) } else { set += [change] }
+        }
+        guard !set.isEmpty else { return refused }
+        var reset: [String] = []
+        for name in lost {
+            let more = reset + [name]
+            let trial = try await alter(topics: topics, set: set, reset: more, validateOnly: true)
+            if trial.first?.error == nil { reset = more }
+        }
+        if let reason = try await alter(topics: topics, set: set, reset: reset).first?.error {
+            for change in set { refuse(change, reason) }
         }
         return refused
     }

@@ -211,7 +211,8 @@ struct MirroredTopics {
             let (key, settings) = ("\(topic.name) \(topic.id)", there[topic.name] ?? [:])
             let earlier = settled[key] ?? [:]
             let changed = settings.filter { earlier[$0.key] != $0.value }
-            let new = try await target.adopt(changed, for: topic) {
+            let lost = earlier.filter { settings[$0.key] == nil }
+            let new = try await target.adopt(changed, for: topic, resetting: lost.keys.sorted()) {
                 Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
             }
             let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
@@ -224,7 +225,8 @@ struct MirroredTopics {
                     """
                 )
             }
-            let left = try await reset(earlier.filter { settings[$0.key] == nil }, of: topic.name)
+            // The step above neither happens without new values, nor tells of a refused reset.
+            let left = try await reset(lost, of: topic.name)
             if settled[key] != settings,
                 let here = try? await target.ownConfigs(ofTopics: [topic.name])[topic.name]
             {
