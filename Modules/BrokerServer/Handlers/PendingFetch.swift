@@ -41,6 +41,14 @@ final class PendingFetch: WaitingFetch {
     private var coldFirst: Int?
     /// When it began to read committed records from disk.
     private var coldStart = NIODeadline.distantFuture
+    /// How many reads from disk have brought a batch that was too large to be sent.
+    private var wastedReads = 0
+
+    /// After so many it answers with what it has.
+    ///
+    /// A full answer nearly always has some bytes left. Without this limit, a whole batch of each
+    /// further partition would be read only to find that it does not fit.
+    static let wastedReadsMax = 3
 
     init(
         _ broker: Broker,
@@ -291,7 +299,8 @@ extension PendingFetch {
 
     /// Reads the cold partitions one after the other, each with the room that is left.
     private func readCold(from start: Int, bytesMax: Int) {
-        guard let place = items[start...].firstIndex(where: \.isCold),
+        guard wastedReads < Self.wastedReadsMax,
+            let place = items[start...].firstIndex(where: \.isCold),
             let partition = partitions[place]
         else { return answer() }
         // The first partition with data gets its full room, whatever later ones found in memory.
@@ -333,9 +342,9 @@ extension PendingFetch {
         switch result {
         case .success(let records)
         where place != coldFirst && bytes > 0 && records.readableBytes > room:
-            break
+            wastedReads += 1
         case .success(let records) where records.readableBytes > room && lacksMemory:
-            break
+            wastedReads += 1
         case .success(let records):
             items[place].records = records
             taken = records.readableBytes

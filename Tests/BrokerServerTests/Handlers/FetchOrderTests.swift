@@ -6,6 +6,34 @@ import Testing
 
 /// Which partitions of a fetch get records when there is no room for all (KIP-74).
 @Suite struct FetchOrderTests {
+    @Test(arguments: [false, true])
+    func `few batches that do not fit are read from disk`(isAnswerFull: Bool) async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        let writer = try await first.client()
+        let long = String(repeating: "x", count: 1_000)
+        _ = try await ServingTests.produce(writer, "t", testBatch([long]))
+        for _ in 0..<5 { _ = try await ServingTests.produce(writer, "t", testBatch(["a"])) }
+        try await first.stop()
+        let broker = try await TestBroker.start(after: first)
+        await broker.waitForLeaders(of: "t")
+        let client = try await broker.client()
+        for misses in [PendingFetch.wastedReadsMax - 1, PendingFetch.wastedReadsMax] {
+            var request = ServingTests.fetchRequest("t", 0, bytesMax: isAnswerFull ? 1_100 : 1)
+            if isAnswerFull { request.maxBytes = 1_500 }
+            request.topics = Array(repeating: request.topics[0], count: 1 + misses)
+            // This batch fits, so the answer shows whether the fetch has read on.
+            request.topics += ServingTests.fetchRequest("t", 1, bytesMax: 100).topics
+            let response = try await client.call(.fetch, 12, request, FetchResponse.self)
+            let partitions = response.responses.flatMap(\.partitions)
+            let values = partitions.flatMap { testValues($0.records) }
+            let answered = partitions.count { $0.errorCode == 0 && $0.highWatermark == 6 }
+            let expected = misses < PendingFetch.wastedReadsMax ? [long, "a"] : [long]
+            #expect(values == expected && answered == request.topics.count)
+        }
+        try await broker.stop()
+    }
+
     @Test func `the first partition gives a batch from disk, whatever others have in memory`()
         async throws
     {
