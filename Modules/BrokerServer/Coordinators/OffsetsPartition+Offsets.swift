@@ -84,9 +84,10 @@ extension OffsetsPartition {
         in transaction: OffsetsTransaction? = nil,
         completion: @escaping ([KafkaError?]) -> Void
     ) {
+        let producer = transaction?.producerID
         var checks = check(offsets, of: id)
         let growths = zip(offsets, checks).map { one, error in
-            error == nil ? growth(of: id, by: one, of: transaction?.producerID) : 0
+            error == nil ? growth(of: id, by: one, of: producer) : 0
         }
         let needed = growths.reduce(0, +)
         let hasRoom = takeRoom(needed, of: .offsets, for: id)
@@ -99,13 +100,16 @@ extension OffsetsPartition {
             OffsetsRecord.offset(group: id, topic: $0.topic, partition: $0.partition, $0.offset)
         }
         let places = accepted.map { OffsetPlace(topic: $0.topic, partition: $0.partition) }
-        for place in places { committing[id, default: [:]][place, default: 0] += 1 }
+        for (place, one) in zip(places, accepted) {
+            committing[id, default: [:]][place, default: CommitsUnderWay()]
+                .begin(bytes: one.offset.byteCount, of: producer)
+        }
         // Plain commits replace each other, but those of many transactions add up.
         let bytes = hasRoom && transaction != nil ? needed : 0
         if bytes > 0 { committingBytes[id, default: 0] += bytes }
         write(records, in: transaction) { [weak self] error in
             if bytes > 0 { self?.committingBytes[id]? -= bytes }
-            self?.committed(places, of: id)
+            self?.committed(places, of: id, by: producer)
             completion(checks.map { $0 ?? error })
         }
     }
@@ -128,10 +132,10 @@ extension OffsetsPartition {
         }
     }
 
-    private func committed(_ places: [OffsetPlace], of id: String) {
+    private func committed(_ places: [OffsetPlace], of id: String, by producer: Int64?) {
         for place in places {
-            committing[id]?[place, default: 1] -= 1
-            if committing[id]?[place] == 0 { committing[id]?[place] = nil }
+            committing[id]?[place]?.end(of: producer)
+            if committing[id]?[place]?.isEmpty == true { committing[id]?[place] = nil }
         }
         if committing[id]?.isEmpty == true { (committing[id], committingBytes[id]) = (nil, nil) }
     }

@@ -276,16 +276,18 @@ extension OffsetsPartition {
     ///
     /// - Parameter producer: of the transaction that commits it, if one does.
     func growth(of id: String, by one: OffsetToCommit, of producer: Int64?) -> Int {
-        var old = store.offset(id, one.topic, one.partition)
+        var old = store.offset(id, one.topic, one.partition)?.byteCount
         let place = OffsetPlace(topic: one.topic, partition: one.partition)
+        let underWay = committing[id]?[place]
         // One transaction may always renew an offset; each further one needs room of its own.
         if let producer, let pending = store.groups[id]?.pending[place] {
-            old = pending[producer]?.offset
-        } else if producer != nil, committing[id]?[place] != nil {
+            old = pending[producer]?.offset.byteCount
+        } else if producer != nil, underWay?.hasTransactions == true {
             // The first one may still be on its way into the log.
             old = nil
         }
+        if let bytes = underWay?.bytes(replacedBy: producer) { old = max(old ?? 0, bytes) }
         guard let old else { return one.offset.byteCount + GroupRoom.nameBytes(of: id) }
-        return max(0, one.offset.byteCount - old.byteCount)
+        return max(0, one.offset.byteCount - old)
     }
 }

@@ -57,7 +57,7 @@ final class OffsetsPartition {
     /// Tells which topics are deleted, as far as this broker's metadata say now.
     let isTopicDeleted: () -> IsTopicDeleted
     /// Offsets on their way into the log, by group: a tombstone behind one would delete it.
-    var committing: [String: [OffsetPlace: Int]] = [:]
+    var committing: [String: [OffsetPlace: CommitsUnderWay]] = [:]
     /// The room that was given to those of them that belong to transactions, by group.
     var committingBytes: [String: Int] = [:]
     /// The connections on which members and producers have committed.

@@ -31,6 +31,15 @@ import Testing
         }
     }
 
+    private func transaction(of producer: Int64) -> OffsetsTransaction {
+        OffsetsTransaction(
+            transactionalID: "x\(producer)",
+            producerID: producer,
+            producerEpoch: 0,
+            usesTransactionsV2: false
+        )
+    }
+
     private func join(
         _ id: String,
         bytes: Int,
@@ -111,6 +120,19 @@ import Testing
         #expect(taken == Self.limit / 2 / 4_064 && driver.table.committingBytes.isEmpty)
         driver.wait(seconds: 1)
         #expect(driver.commit(1, in: "other", metadata: note).value == [nil])
+    }
+
+    @Test func `one transaction renews an offset in a full room, also behind other commits`() {
+        let driver = start()
+        #expect(driver.commit(1).value == [nil])
+        fill(driver)
+        fillReserve(driver)
+        driver.log.commitsAtOnce = false
+        let producers: [Int64?] = [nil, 7, 7, nil, 7, 8]
+        let answers = producers.map { driver.commit(2, transaction: $0.map(transaction(of:))) }
+        driver.log.commit()
+        let taken = answers.map { $0.value == [nil] }
+        #expect(taken == [true, true, true, true, true, false] && driver.table.committing.isEmpty)
     }
 
     @Test func `one group takes half of the room at most`() {
