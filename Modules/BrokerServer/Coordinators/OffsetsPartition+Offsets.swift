@@ -104,8 +104,7 @@ extension OffsetsPartition {
             committing[id, default: [:]][place, default: CommitsUnderWay()]
                 .begin(bytes: one.offset.byteCount, of: producer)
         }
-        // Plain commits replace each other, but those of many transactions add up.
-        let bytes = hasRoom && transaction != nil ? needed : 0
+        let bytes = hasRoom ? needed : 0
         if bytes > 0 { committingBytes[id, default: 0] += bytes }
         write(records, in: transaction) { [weak self] error in
             if bytes > 0 { self?.committingBytes[id]? -= bytes }

@@ -51,7 +51,9 @@ extension OffsetsPartition {
     func takeRoom(_ growth: Int, of part: GroupRoom.Part, for id: String) -> Bool {
         guard growth > 0 else { return true }
         let limit = settings.partitionBytesMax
-        let isNew = store.groups[id] == nil && groups[id] == nil && modern[id] == nil
+        let isNew =
+            store.groups[id] == nil && groups[id] == nil && modern[id] == nil
+            && committing[id] == nil
         let growth = growth + (isNew ? id.utf8.count : 0)
         let free = limit - usedBytes() - growth
         // While half of the room is free, no group can have too much, and none has to be counted.

@@ -58,7 +58,7 @@ final class OffsetsPartition {
     let isTopicDeleted: () -> IsTopicDeleted
     /// Offsets on their way into the log, by group: a tombstone behind one would delete it.
     var committing: [String: [OffsetPlace: CommitsUnderWay]] = [:]
-    /// The room that was given to those of them that belong to transactions, by group.
+    /// The room that was given to them, by group.
     var committingBytes: [String: Int] = [:]
     /// The connections on which members and producers have committed.
     var lateCommits = LateCommits()

@@ -135,6 +135,17 @@ import Testing
         #expect(taken == [true, true, true, true, true, false] && driver.table.committing.isEmpty)
     }
 
+    @Test(arguments: [1, 50])
+    func `plain commits under way take room, once for each partition`(topics: Int) {
+        let driver = start()
+        driver.log.commitsAtOnce = false
+        let answers = (0..<50).map { driver.commit(1, topic: "t\($0 % topics)", metadata: note) }
+        driver.log.commit()
+        let taken = answers.count { $0.value == [nil] }
+        let expected = topics == 1 ? 50 : Self.limit / 2 / 4_064
+        #expect(taken == expected && driver.table.committingBytes.isEmpty)
+    }
+
     @Test func `one group takes half of the room at most`() {
         let driver = start()
         let taken = (0..<50).count {
