@@ -144,11 +144,20 @@ extension OffsetsPartition {
 
 extension StoredGroups.Group {
     /// What its offsets take, with those of open transactions.
+    ///
+    /// One transaction may renew an offset without asking for room. So only the larger of the two
+    /// counts: otherwise a group with half of the room could take all of it.
     fileprivate func allOffsetBytes(of id: String) -> Int {
         let name = GroupRoom.nameBytes(of: id)
         var count = offsetBytes + offsetCount * name
-        for producers in pending.values {
-            for one in producers.values { count += one.offset.byteCount + name }
+        for (place, producers) in pending {
+            var largest = 0
+            for one in producers.values {
+                count += one.offset.byteCount + name
+                largest = max(largest, one.offset.byteCount)
+            }
+            guard let old = offsets[place.topic]?[place.partition] else { continue }
+            count -= min(old.byteCount, largest) + name
         }
         return count
     }

@@ -146,6 +146,18 @@ import Testing
         #expect(taken == expected && driver.table.committingBytes.isEmpty)
     }
 
+    @Test func `a transaction that renews all offsets takes no room from other groups`() {
+        let driver = start()
+        for inside in [nil, transaction(of: 7)] {
+            for number in 0..<Self.limit / 2 / 4_064 {
+                let one = driver.commit(1, topic: "t\(number)", metadata: note, transaction: inside)
+                #expect(one.value == [nil])
+            }
+        }
+        driver.wait(seconds: 1)
+        #expect(driver.commit(1, in: "other", metadata: note).value == [nil])
+    }
+
     @Test func `one group takes half of the room at most`() {
         let driver = start()
         let taken = (0..<50).count {
