@@ -50,6 +50,8 @@ struct TransactionConfirmations {
 
     /// An idempotent producer has at most five requests under way, and may have sent them again.
     private static let waitingMax = 20
+    /// How many questions of produces may wait beside the first one of each producer.
+    static let furtherIDsMax = 1_000
     /// After this time the coordinator is asked again; by then every call has failed.
     private static let patience = TimeAmount.seconds(60)
     /// A longer id is not kept in each partition: the coordinator is asked for every batch.
@@ -57,6 +59,8 @@ struct TransactionConfirmations {
 
     /// By producer and transactional id; no inner table is empty.
     private var pending: [Int64: [Name: Pending]] = [:]
+    /// How many questions `pending` has.
+    private var pendingCount = 0
     private var lastNumber: UInt64 = 0
     /// What each producer was confirmed for, until its marker comes.
     private var confirmed: [Int64: Question] = [:]
@@ -110,6 +114,8 @@ struct TransactionConfirmations {
         // A batch without a transaction names none, and only keeps its place.
         if name.id.isEmpty, let other = pending[question.producerID]?.keys.first { name = other }
         guard var known = pending[question.producerID]?.removeValue(forKey: name) else {
+            guard !isOneTooMany(question) else { return .refused }
+            pendingCount += 1
             let number = nextNumber()
             pending[question.producerID, default: [:]][name] = Pending(
                 question: question,
@@ -158,6 +164,7 @@ struct TransactionConfirmations {
         guard let known = pending[producerID]?[name], known.number == number else { return .stale }
         guard error == .none, known.isVoid else {
             pending[producerID]?[name] = nil
+            pendingCount -= 1
             pending[producerID]?.shrinkIfSparse()
             if pending[producerID]?.isEmpty == true { pending[producerID] = nil }
             if error == .none || pending[producerID] == nil { beginners.remove(producerID) }
@@ -181,10 +188,19 @@ struct TransactionConfirmations {
 
     /// Forgets all confirmations, and returns the waiting batches for the caller to refuse.
     mutating func takeAll() -> [Waiting] {
-        (confirmed, counts, beginners) = ([:], [:], [])
+        (confirmed, counts, beginners, pendingCount) = ([:], [:], [], 0)
         guard !pending.isEmpty else { return [] }
         defer { pending = [:] }
         return pending.values.flatMap { $0.values.flatMap(\.waiting) }
+    }
+
+    /// Whether a produce names a further id for a producer while too many such ids wait.
+    ///
+    /// The limit of open transactions counts producers, and so misses these. Commits of offsets
+    /// are spared: all users share their partition, and `PipelineDepth` limits them.
+    private func isOneTooMany(_ question: Question) -> Bool {
+        question.user == nil && pending[question.producerID] != nil
+            && pendingCount - pending.count >= Self.furtherIDsMax
     }
 
     private mutating func count(_ question: Question?, _ change: Int) {

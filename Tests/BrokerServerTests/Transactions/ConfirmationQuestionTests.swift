@@ -41,6 +41,26 @@ import Testing
         #expect(isKept == (length == 512))
     }
 
+    @Test func `only so many ids are asked about for one producer`() {
+        var confirmations = TransactionConfirmations()
+        func isTaken(_ id: String, producer: Int64 = 7) -> Bool {
+            let asked = TransactionConfirmations.Question(
+                transactionalID: id,
+                producerID: producer,
+                epoch: 0,
+                addsPartition: false
+            )
+            return confirmations.wait(for: asked, isOpen: true) { _ in } != .refused
+        }
+        _ = confirmations.wait(for: question()) { _ in }
+        let taken = (0..<2_000).count { isTaken("id\($0)") }
+        #expect(taken == TransactionConfirmations.furtherIDsMax)
+        #expect(isTaken("other", producer: 8))
+        _ = confirmations.answer(.invalidProducerIDMapping, to: question(), 1)
+        let later = [isTaken("next"), isTaken("last")]
+        #expect(later == [true, false])
+    }
+
     @Test func `only so many wait for one answer`() {
         var confirmations = TransactionConfirmations()
         var refused = 0
