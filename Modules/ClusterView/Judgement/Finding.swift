@@ -280,7 +280,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                     Finding(
                         what: "Broker \(broker.id): \(remark).",
                         advice: "Keep less (martlet topic alter NAME --config retention.ms=7d), "
-                            + "move partitions away (martlet cluster balance), or enlarge it. "
+                            + "move partitions away (martlet cluster reassign NAME/N --to "
+                            + "BROKERS), or enlarge it. "
                             + "If df shows room, look at its inodes: df -i.",
                         problem: .disk(broker: broker.id)
                     )

@@ -1,0 +1,45 @@
+import Model
+import Testing
+
+@testable import ClusterView
+@testable import KafkaClient
+
+@Suite struct RoomAdviceTests {
+    /// Four brokers, and a topic with one copy.
+    private func report(full: [Int32] = [], leaving: [Int32] = []) -> ClusterReport {
+        let brokers = [1, 2, 3, 4].map { (id: Int32) in
+            var broker = BrokerDescription(id: id, address: Address(host: "h", port: Int(id)))
+            broker.condition = BrokerCondition(diskState: full.contains(id) ? 2 : 0)
+            return broker
+        }
+        let partition = PartitionDescription(
+            id: 0,
+            leader: 1,
+            leaderEpoch: 1,
+            replicas: [1],
+            inSync: [1],
+            offline: []
+        )
+        let topic = TopicDescription(
+            name: "t",
+            id: .zero,
+            isInternal: false,
+            partitions: [partition]
+        )
+        return ClusterReport(
+            cluster: ClusterDescription(controllerID: 1, brokers: brokers, topics: [topic]),
+            moves: [],
+            controllers: .failure(.closed),
+            copiesMin: [:],
+            leavingBrokers: leaving,
+            addresses: [:]
+        )
+    }
+
+    @Test func `a full disk is not left to a balance, which only counts copies`() throws {
+        let findings = Finding.all(report(full: [4]))
+        let advice = try #require(findings.first { $0.what.hasPrefix("Broker 4: ") }).advice
+        #expect(advice.contains("martlet cluster reassign"))
+        #expect(!advice.contains("balance"))
+    }
+}
