@@ -42,4 +42,11 @@ import Testing
         #expect(advice.contains("martlet cluster reassign"))
         #expect(!advice.contains("balance"))
     }
+
+    @Test func `more copies are not advised on brokers that leave or are full`() {
+        func advice(_ report: ClusterReport) -> String? { Finding.all(report).last?.advice }
+        #expect(advice(report(leaving: [3])) == "martlet cluster reassign t --to 1,2,4")
+        #expect(advice(report(full: [2])) == "martlet cluster reassign t --to 1,3,4")
+        #expect(advice(report(full: [2], leaving: [3]))?.hasSuffix("--to BROKERS") == true)
+    }
 }

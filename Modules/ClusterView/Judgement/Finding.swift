@@ -388,15 +388,20 @@ public struct Finding: Encodable, Equatable, Sendable {
 
     /// Topics that the next failure stops, or takes.
     private static func thin(_ report: ClusterReport) -> [Finding] {
-        let brokers = report.cluster.brokers.prefix(ClusterReport.usualCopies).map(\.id)
+        let brokers = report.cluster.brokers
+            .filter { !report.leavingBrokers.contains($0.id) && $0.condition?.isFull != true }
+            .prefix(ClusterReport.usualCopies).map(\.id)
+        let areEnough = brokers.count == ClusterReport.usualCopies
+        let first = areEnough ? "" : "When three brokers stay and have room: "
+        let target = areEnough ? Words.list(brokers) : "BROKERS"
         return report.thinTopics.map { topic in
             let copies = report.copies(of: topic)
             let risk =
                 copies == 1
                 ? "its records are lost with one disk" : "it stops while one broker is away"
             let reassign =
-                "martlet cluster reassign "
-                + ShellWord.topic(topic.name, with: "--to \(Words.list(brokers))")
+                "\(first)martlet cluster reassign "
+                + ShellWord.topic(topic.name, with: "--to \(target)")
             let wait = """
                 Wait: it gets more by itself, and martlet cluster status shows the moves. If none \
                 begin, look for brokers that are away, leaving or at partitions_per_broker_max.
