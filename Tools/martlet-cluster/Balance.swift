@@ -39,7 +39,7 @@ struct Balance: ToolCommand {
             await Plan.show(plan, client)
             guard !isDryRun else {
                 if isCopying { Self.printEnd(isCopying: true) }
-                return
+                return try await Self.requireRoom(for: plan.moves, client)
             }
             // Every round makes a new plan: the cluster may have changed, and the moves that are
             // over count as load.
@@ -49,6 +49,7 @@ struct Balance: ToolCommand {
                 let next = try await client.plan(.copies, movesMax: Self.roundMax)
                 let moves = next.moves.filter { !stuck.contains($0.partition) }
                 guard !moves.isEmpty else { break }
+                try await Self.requireRoom(for: moves, client)
                 for failure in try await Plan.carryOut(moves, client) {
                     Terminal.say("martlet cluster: \(failure.error)")
                     stuck.insert(failure.partition)
@@ -63,6 +64,20 @@ struct Balance: ToolCommand {
             }
             Self.printEnd(isCopying: isCopying)
         }
+    }
+
+    /// The controllers plan without a look at disks, and a partition may stop on a full one.
+    private static func requireRoom(for moves: [PlannedMove], _ client: ClusterClient) async throws
+    {
+        let takers = Set(moves.flatMap(\.adding))
+        guard !takers.isEmpty else { return }
+        let full = try await Plan.fullBrokers(client).filter(takers.contains)
+        guard !full.isEmpty else { return }
+        throw ToolFailure(
+            .refused,
+            "copies would move to the full disk of broker \(Words.list(full))",
+            advice: "Make room there first, or choose the moves with martlet cluster reassign."
+        )
     }
 
     /// Whether partitions are getting new copies; a plan leaves these out.
@@ -136,6 +151,12 @@ enum Plan {
             "\(Words.count(copies, "copy", plural: "copies"))\(size) to move, "
                 + "\(Words.count(leaders, "leader")) to change\(more)"
         )
+    }
+
+    /// The brokers that say that all their disks are full.
+    static func fullBrokers(_ client: ClusterClient) async throws -> [Int32] {
+        try await client.survey(topics: []).brokers.filter { $0.condition?.isFull == true }
+            .map(\.id)
     }
 
     private static func line(_ move: PlannedMove) -> String {

@@ -61,6 +61,36 @@ extension ClusterTests {
             try #require(result.isSuccess, "\(result.report)")
         }
 
+        @Test func `a balance moves nothing to a full disk, and a decommission warns`() async throws
+        {
+            try await withDisk("160m") {
+                try await TestCluster.run("no-room") { cluster in
+                    func ask(_ words: String...) async throws -> CommandResult {
+                        try await runCommand(
+                            Places.product("martlet-cluster"),
+                            words + ["--bootstrap", cluster.bootstrap],
+                            in: "/tmp"
+                        )
+                    }
+                    let shape = ["--partitions", "3", "--replication-factor", "1"]
+                    try await topic(["create", "logs"] + shape, cluster)
+                    let moved = try await ask("reassign", "logs", "--to", "1", "--yes")
+                    try #require(moved.isSuccess, "\(moved.report)")
+                    // Deleted copies give room back, so the disk is filled at each look.
+                    let file = "of=\(cluster.directory)/other"
+                    let fill = ["if=/dev/zero", file, "bs=64k", "oflag=append", "conv=notrunc"]
+                    try await eventually("the plan of a decommission warns") {
+                        _ = try await runCommand("dd", fill, in: "/tmp")
+                        let said = try await ask("decommission", "1", "--dry-run").errors
+                        return [2, 3].allSatisfy { said.contains("broker \($0) is full") }
+                    }
+                    let balance = try await ask("balance")
+                    #expect(!balance.isSuccess)
+                    #expect(balance.errors.contains("to the full disk"), "\(balance.report)")
+                }
+            }
+        }
+
         @Test func `deleting records makes room after segments have taken all that they could`()
             async throws
         {
