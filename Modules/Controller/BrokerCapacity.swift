@@ -32,6 +32,23 @@ struct BrokerCapacity {
 }
 
 extension ClusterController {
+    /// Notes what a broker says of its disks; a decommission may have waited for room there.
+    func noteDisks(of broker: BrokerID, areFull: Bool) {
+        if areFull {
+            leaderState?.fullBrokers.insert(broker)
+        } else if leaderState?.fullBrokers.remove(broker) != nil {
+            leaderState?.needsPlan = true
+        }
+    }
+
+    /// Begins to choose the brokers for the topics of one request.
+    func makePlacing() -> TopicPlacing {
+        TopicPlacing(
+            replicasMax: configuration.partitionsPerBrokerMax,
+            fullBrokers: leaderState?.fullBrokers ?? []
+        )
+    }
+
     /// Throws if brokers would hold too many replicas.
     func checkCapacity(
         for assignments: [[BrokerID]],

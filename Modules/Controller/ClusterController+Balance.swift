@@ -15,7 +15,7 @@ extension ClusterController {
     func balanceCluster(
         _ request: ControllerBalanceClusterRequest
     ) async throws(Refusal) -> ControllerBalanceClusterResponse {
-        _ = try requireLeaderState()
+        let full = try requireLeaderState().fullBrokers.sorted()
         let id = request.brokerID
         do throws(RequestFailure) {
             switch request.action {
@@ -38,7 +38,8 @@ extension ClusterController {
         let earlier = lastPlan
         let plan = Task {
             _ = await earlier?.value
-            return await Self.plan(request, store.metadata, configuration.partitionsPerBrokerMax)
+            let replicasMax = configuration.partitionsPerBrokerMax
+            return await Self.plan(request, store.metadata, replicasMax, full: full)
         }
         lastPlan = plan
         return await plan.value
@@ -57,7 +58,8 @@ extension ClusterController {
     private nonisolated static func plan(
         _ request: ControllerBalanceClusterRequest,
         _ metadata: ClusterMetadata,
-        _ replicasMax: Int
+        _ replicasMax: Int,
+        full: [BrokerID]
     ) async -> ControllerBalanceClusterResponse {
         var leaving: BrokerID?
         if request.action == .planDecommission { leaving = request.brokerID }
@@ -65,9 +67,10 @@ extension ClusterController {
         let limit = max(1, request.movesMax)
         let plan =
             switch request.action {
+            // The tool refuses moves to full disks; without them it would call the cluster even.
             case .planReplicas: balancer.balance(atMost: limit)
             case .planLeaders: balancer.balanceLeaders()
-            case .planDecommission, .decommission, .recommission: balancer.evacuate()
+            case .planDecommission, .decommission, .recommission: balancer.evacuate(avoiding: full)
             }
         let moves = plan.moves + plan.leaderChanges
         var response = ControllerBalanceClusterResponse(
@@ -131,8 +134,12 @@ extension ClusterController {
         guard metadata.brokers.contains(where: { metadata.isLeaving($0.id) }) else { return }
         let room = Self.copyMovesMax - metadata.advancingReassignmentCount
         guard room > 0, !leaderState.isEmptyingBrokers else { return }
+        // A new leader does not know yet whose disks are full.
+        let takers = metadata.onlineBrokers.filter { !metadata.isLeaving($0.id) }
+        guard takers.allSatisfy({ leaderState.callers[$0.id] != nil }) else { return }
         var balancer = metadata.balancer(replicasMax: configuration.partitionsPerBrokerMax)
-        let moves = balancer.evacuate(atMost: room).moves
+        let full = leaderState.fullBrokers.sorted()
+        let moves = balancer.evacuate(atMost: room, avoiding: full).moves
         guard !moves.isEmpty else { return }
         self.leaderState?.isEmptyingBrokers = true
         startTask { controller in

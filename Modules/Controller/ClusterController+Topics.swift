@@ -13,7 +13,7 @@ extension ClusterController {
         let deadline = clock.now + wait
         try await waitForHostedGroups()
         await takeTurn(.placing)
-        var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
+        var placing = makePlacing()
         var results: [CreatedTopic] = []
         var seen: Set<String> = []
         let doubled = Set(request.topics.filter { !seen.insert($0.name).inserted }.map(\.name))
@@ -259,7 +259,7 @@ extension ClusterController {
     ) async throws(Refusal) -> ControllerCreatePartitionsResponse {
         try await waitForHostedGroups()
         await takeTurn(.placing)
-        var placing = TopicPlacing(replicasMax: configuration.partitionsPerBrokerMax)
+        var placing = makePlacing()
         var results: [NamedResult] = []
         for topic in request.topics {
             do throws(RequestFailure) {

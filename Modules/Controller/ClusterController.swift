@@ -85,6 +85,8 @@ public actor ClusterController {
         /// The metadata keep the released numbers. A new leader starts the time again.
         var released: [BrokerID: Duration] = [:]
         var needsPlan = true
+        /// The brokers whose last heartbeat said that all their disks are full.
+        var fullBrokers: Set<BrokerID> = []
         /// Whether moves that give topics more copies are being committed.
         var isAddingCopies = false
         /// Whether moves away from decommissioned brokers are being committed.

@@ -20,11 +20,15 @@ struct TopicPlacing {
     }
 
     private let replicasMax: Int
+    private let fullBrokers: Set<BrokerID>
     private var counted: Loads?
     private var tried = 0
 
     /// - Parameter replicasMax: the most that a broker may hold.
-    init(replicasMax: Int) { self.replicasMax = replicasMax }
+    init(replicasMax: Int, fullBrokers: Set<BrokerID>) {
+        self.replicasMax = replicasMax
+        self.fullBrokers = fullBrokers
+    }
 
     /// The brokers of new partitions.
     ///
@@ -45,6 +49,7 @@ struct TopicPlacing {
             )
         }
         var assigner = loads(metadata).assigner
+        assigner.avoid(full: fullBrokers.sorted())
         if !topic.isInternal { assigner.replicasMax = replicasMax }
         do throws(AssignmentError) {
             let placed = try assigner.assign(partitions: partitions, replicationFactor: replicas)

@@ -25,7 +25,7 @@ public struct BlockedMove: Equatable, Sendable {
 public enum MoveObstacle: Error, Equatable, Sendable, CustomStringConvertible {
     /// Fewer brokers stay than the partition has copies.
     case tooFewBrokers(copies: Int, staying: Int)
-    /// All other brokers are offline or hold as much as they may.
+    /// All other brokers are offline, have full disks or hold as much as they may.
     case noBrokerWithRoom
     /// The copies would be in fewer racks: the brokers of the other racks are offline or full.
     case fewerRacks
@@ -38,7 +38,7 @@ public enum MoveObstacle: Error, Equatable, Sendable, CustomStringConvertible {
         case .tooFewBrokers(let copies, let staying):
             "it has \(copies) copies, and only \(staying) brokers stay: add a broker first"
         case .noBrokerWithRoom:
-            "every other broker is offline or holds as many partitions as it may"
+            "every other broker is offline, has a full disk or holds as many partitions as it may"
         case .fewerRacks:
             "its copies would be in fewer racks: no broker in another rack is online and has room"
         case .noQuorum:
@@ -50,8 +50,16 @@ public enum MoveObstacle: Error, Equatable, Sendable, CustomStringConvertible {
 extension ReplicaBalancer {
     /// Moves everything away from brokers that are being decommissioned.
     ///
-    /// - Parameter limit: the number of moves after which the plan ends.
-    public mutating func evacuate(atMost limit: Int = .max) -> BalancePlan {
+    /// - Parameters:
+    ///   - limit: the number of moves after which the plan ends.
+    ///   - full: brokers that get nothing, since their disks are full.
+    public mutating func evacuate(
+        atMost limit: Int = .max,
+        avoiding full: [BrokerID] = []
+    ) -> BalancePlan {
+        for site in sites.indices {
+            sites[site].hasFullDisks = full.contains(sites[site].broker.id)
+        }
         var blocked: [BlockedMove] = []
         for partition in places.indices where moved.count < limit {
             let place = places[partition]

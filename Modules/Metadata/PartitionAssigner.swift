@@ -67,11 +67,14 @@ public struct PartitionAssigner: Sendable {
         var load: Load
         var topicReplicas = 0
         var topicLeaders = 0
+        var hasFullDisks = false
         /// For each candidate, how many partitions of this topic both have.
         var shared: [Int]
 
         /// 0 if the broker is online and stays, 1 if not.
         var absence: Int { load.isOnline && !load.isLeaving ? 0 : 1 }
+        /// The order in which brokers get replicas: sound ones, full ones, absent ones.
+        var penalty: Int { 2 * absence + (hasFullDisks ? 1 : 0) }
         var replicas: (Int, Int) { (topicReplicas, load.replicas + topicReplicas) }
         var leaders: (Int, Int) { (topicLeaders, load.leaders + topicLeaders) }
 
@@ -95,6 +98,13 @@ public struct PartitionAssigner: Sendable {
     /// Makes an assigner for the brokers of a cluster.
     public init(_ metadata: ClusterMetadata) {
         self.init(metadata.loads())
+    }
+
+    /// Gives brokers with full disks replicas only if too few others are online.
+    public mutating func avoid(full brokers: [BrokerID]) {
+        for position in candidates.indices {
+            candidates[position].hasFullDisks = brokers.contains(candidates[position].load.broker)
+        }
     }
 
     /// The brokers of each partition, the preferred leader first.
@@ -178,7 +188,7 @@ public struct PartitionAssigner: Sendable {
         where !chosen.contains(position) && !candidates[position].load.isLeaving {
             let candidate = candidates[position]
             let rank = (
-                candidate.hasRoom(replicasMax) ? 0 : 1, candidate.absence,
+                candidate.hasRoom(replicasMax) ? 0 : 1, candidate.penalty,
                 chosen.count { candidates[$0].load.rack == candidate.load.rack },
                 candidate.replicas.0, candidate.replicas.1,
                 chosen.reduce(0) { $0 + candidate.shared[$1] }

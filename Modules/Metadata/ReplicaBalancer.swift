@@ -69,6 +69,7 @@ public struct ReplicaBalancer: Sendable {
         /// The partitions of which it has a replica, and those of which it is the preferred leader.
         var held: [Int] = []
         var led: [Int] = []
+        var hasFullDisks = false
 
         var mayTake: Bool { broker.isOnline && !broker.isLeaving }
     }
@@ -146,7 +147,9 @@ public struct ReplicaBalancer: Sendable {
         topicCounts[places[partition].topic * sites.count + site]
     }
 
-    func hasRoom(_ site: Int) -> Bool { sites[site].held.count < replicasMax }
+    func hasRoom(_ site: Int) -> Bool {
+        sites[site].held.count < replicasMax && !sites[site].hasFullDisks
+    }
 
     /// In how many racks these brokers are.
     func racks(of held: [Int]) -> Int {

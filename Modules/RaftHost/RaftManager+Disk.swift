@@ -156,7 +156,8 @@ extension RaftManager {
         sender?.tellPeers(isDiskFull: areAllDisksFull)
     }
 
-    private var areAllDisksFull: Bool { storages.allSatisfy { $0.disk.state == .full } }
+    /// Whether no data directory has room for records, as of the last look.
+    public var areAllDisksFull: Bool { storages.allSatisfy { $0.disk.state == .full } }
 
     /// How much room the own disk has, as of the last look; of several, the one with the least.
     public var diskState: DiskState { storages.map(\.disk.state).max() ?? .ample }

@@ -97,7 +97,8 @@ package enum Samples {
             moreDirectories: [further],
             listeners: [ListenerAddress(name: "secure", host: "h", port: 9093)],
             unixMilliseconds: 1_700_000_000_000,
-            hasHangingWrites: true
+            hasHangingWrites: true,
+            hasFullDisks: true
         ),
         ReportLeadersRequest(
             session: SessionID(id),

@@ -66,12 +66,13 @@ struct Balance: ToolCommand {
         }
     }
 
-    /// The controllers plan without a look at disks, and a partition may stop on a full one.
+    /// An even plan counts only copies, and a partition may stop on a full disk.
     private static func requireRoom(for moves: [PlannedMove], _ client: ClusterClient) async throws
     {
         let takers = Set(moves.flatMap(\.adding))
         guard !takers.isEmpty else { return }
-        let full = try await Plan.fullBrokers(client).filter(takers.contains)
+        let full = try await client.survey(topics: []).brokers
+            .filter { $0.condition?.isFull == true && takers.contains($0.id) }.map(\.id)
         guard !full.isEmpty else { return }
         throw ToolFailure(
             .refused,
@@ -151,12 +152,6 @@ enum Plan {
             "\(Words.count(copies, "copy", plural: "copies"))\(size) to move, "
                 + "\(Words.count(leaders, "leader")) to change\(more)"
         )
-    }
-
-    /// The brokers that say that all their disks are full.
-    static func fullBrokers(_ client: ClusterClient) async throws -> [Int32] {
-        try await client.survey(topics: []).brokers.filter { $0.condition?.isFull == true }
-            .map(\.id)
     }
 
     private static func line(_ move: PlannedMove) -> String {

@@ -53,14 +53,6 @@ struct Decommission: ToolCommand {
                         : "broker \(id) is removed already; if it comes back, it may get copies"
                 )
             }
-            for full in try await Plan.fullBrokers(client) where full != id {
-                Terminal.say(
-                    """
-                    Warning: the disk of broker \(full) is full, but it may get copies. Until it \
-                    has room, their moves may wait and their partitions may refuse records.
-                    """
-                )
-            }
             if isDryRun { return try await show(try await client.plan(.broker(id)), client) }
             try await follow(try await client.decommission(id), client)
         }

@@ -3,6 +3,7 @@ import InterBrokerProtocol
 import Metadata
 import Model
 import NIOCore
+import RaftHost
 
 // The regular work: register, heartbeat, report leaders, pull metadata.
 extension ControllerLink {
@@ -134,7 +135,8 @@ extension ControllerLink {
                 moreDirectories: moreDirectories,
                 listeners: listeners,
                 unixMilliseconds: broker.unixMilliseconds,
-                hasHangingWrites: hangs ? true : nil
+                hasHangingWrites: hangs ? true : nil,
+                hasFullDisks: broker.shard.manager.areAllDisksFull ? true : nil
             )
             return (request, broker.metadata.controllers)
         }

@@ -200,6 +200,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     public var unixMilliseconds: Int64?
     /// True if a write to one of its disks does not return; otherwise nil, as from older releases.
     public var hasHangingWrites: Bool?
+    /// True if all its disks are full; otherwise nil, as from older releases.
+    public var hasFullDisks: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -214,7 +216,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         moreDirectories: [FurtherDirectory]? = nil,
         listeners: [ListenerAddress]? = nil,
         unixMilliseconds: Int64? = nil,
-        hasHangingWrites: Bool? = nil
+        hasHangingWrites: Bool? = nil,
+        hasFullDisks: Bool? = nil
     ) {
         self.session = session
         self.metadataVersion = metadataVersion
@@ -228,6 +231,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         self.listeners = listeners
         self.unixMilliseconds = unixMilliseconds
         self.hasHangingWrites = hasHangingWrites
+        self.hasFullDisks = hasFullDisks
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -243,6 +247,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         case listeners
         case unixMilliseconds = "unix_ms"
         case hasHangingWrites = "hanging_writes"
+        case hasFullDisks = "full_disks"
     }
 }
 

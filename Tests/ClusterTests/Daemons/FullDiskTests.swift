@@ -61,8 +61,7 @@ extension ClusterTests {
             try #require(result.isSuccess, "\(result.report)")
         }
 
-        @Test func `a balance moves nothing to a full disk, and a decommission warns`() async throws
-        {
+        @Test func `no balance and no decommission moves a copy to a full disk`() async throws {
             try await withDisk("160m") {
                 try await TestCluster.run("no-room") { cluster in
                     func ask(_ words: String...) async throws -> CommandResult {
@@ -79,10 +78,10 @@ extension ClusterTests {
                     // Deleted copies give room back, so the disk is filled at each look.
                     let file = "of=\(cluster.directory)/other"
                     let fill = ["if=/dev/zero", file, "bs=64k", "oflag=append", "conv=notrunc"]
-                    try await eventually("the plan of a decommission warns") {
+                    try await eventually("the plan of a decommission is blocked") {
                         _ = try await runCommand("dd", fill, in: "/tmp")
                         let said = try await ask("decommission", "1", "--dry-run").errors
-                        return [2, 3].allSatisfy { said.contains("broker \($0) is full") }
+                        return said.contains("has a full disk")
                     }
                     let balance = try await ask("balance")
                     #expect(!balance.isSuccess)
