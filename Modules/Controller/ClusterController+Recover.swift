@@ -61,7 +61,7 @@ extension ClusterController {
                 else { continue }
                 let communicator = communicator(leaderState, to: caller, limit: Self.surveyMax)
                 let target = InterBrokerTarget(id: broker.id.rawValue, address: broker.peerAddress)
-                let question = RecoverReplicaRequest(group: info.group, node: node)
+                let question = RecoverReplicaRequest(group: info.group, node: node, verifies: false)
                 group.addTask {
                     do throws(InterBrokerError) {
                         let state = try await communicator.send(question, to: target)
@@ -76,6 +76,8 @@ extension ClusterController {
             }
             var answers: [PartitionCopy] = []
             for await answer in group { answers.append(answer) }
+            answers.sort { $0.node < $1.node }
+            answers = PartitionRecovery.withoutNeedlessSuspects(answers)
             return nodes.map { node in
                 answers.first { $0.node == node } ?? PartitionCopy(node: node)
             }
@@ -90,8 +92,11 @@ extension ClusterController {
         among answers: [PartitionCopy],
         _ info: PartitionInfo
     ) -> [PartitionCopy] {
+        // A suspect copy may have forgotten that a learner has got its vote.
+        let hasSuspect = answers.contains(where: \.isSuspect)
         let known = answers.filter {
-            info.replica($0.node)?.isStarted == true && !isOnlyLearner($0, info)
+            info.replica($0.node)?.isStarted == true
+                && (!isOnlyLearner($0, info) || hasSuspect && $0.state == nil)
         }
         let voters = known.flatMap { $0.state?.voterLists ?? [] }.joined()
         return answers.filter { known.contains($0) || voters.contains($0.node) }
@@ -171,7 +176,7 @@ extension ClusterController {
         verifies: Bool,
         _ leaderState: LeaderState
     ) async throws(RequestFailure) {
-        let best = try PartitionRecovery.best(of: copies)
+        let best = try PartitionRecovery.choice(among: copies)
         try requireNoMove(of: info, besides: best)
         try requireNoneOutOfReach(copies)
         try requireNoneStarting(of: info)
@@ -186,7 +191,7 @@ extension ClusterController {
             let state = self.leaderState ?? leaderState
             let answers = await survey(info, state)
             let present = Self.copies(among: answers, info)
-            guard try PartitionRecovery.best(of: present).node == best.node,
+            guard try PartitionRecovery.choice(among: present).node == best.node,
                 store.metadata.partition(info.group)?.info == info,
                 self.leaderState?.epoch == leaderState.epoch
             else { throw RequestFailure(.requestTimedOut, "the copies have changed: ask again") }
@@ -201,11 +206,12 @@ extension ClusterController {
         if !lost.isEmpty { try await commitOrThrow(.replaceReplicas(lost)) }
         let known = leaderState.leaders.all.first { $0.group == info.group }?.term ?? 0
         let newest = copies.compactMap(\.state?.term).max() ?? 0
-        let order = RecoverReplicaRequest(
+        var order = RecoverReplicaRequest(
             group: info.group,
             node: best.node,
             continueAfter: LostPartition.term(after: max(known, newest), at: clock.unixMilliseconds)
         )
+        if best.isSuspect { order.verifies = false }
         do throws(InterBrokerError) {
             _ = try await communicator.send(order, to: target)
         } catch {
@@ -405,7 +411,7 @@ enum PartitionRecovery {
     }
 
     /// Whether a copy out of a backup was the only voter at that time, and does not vote now.
-    private static func isHeld(_ copy: PartitionCopy) -> Bool {
+    static func isHeld(_ copy: PartitionCopy) -> Bool {
         copy.state?.isVoter == false && copy.state?.voterLists == [[copy.node]]
     }
 
@@ -419,7 +425,7 @@ enum PartitionRecovery {
         }
     }
 
-    private static func isWorse(_ one: PartitionCopy, _ other: PartitionCopy) -> Bool {
+    static func isWorse(_ one: PartitionCopy, _ other: PartitionCopy) -> Bool {
         guard let one = one.state, let other = other.state else { return one.state == nil }
         return (one.lastTerm, one.lastIndex) < (other.lastTerm, other.lastIndex)
     }

@@ -248,10 +248,13 @@ enum LogLines {
             replica.log.isSoleVoter
             ? "there is no other copy to replace it: martlet cluster doctor says what to do"
             : "waits to be replaced"
+        let advice =
+            replica.log.canBeSalvaged
+            ? ". If the partition gets no leader, martlet topic recover can keep its records" : ""
         logger.error(
             """
             Raft group \(replica.id) has damaged data here (\(reason)); this replica neither votes \
-            nor acknowledges, and \(outlook)
+            nor acknowledges, and \(outlook)\(advice)
             """,
             metadata: metadata(replica, .replicaSuspect)
         )

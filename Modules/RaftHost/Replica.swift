@@ -130,6 +130,8 @@ public final class Replica {
     var newerCopy: NewerCopy?
     /// Nil unless it is held; see ``beginHold()``.
     public internal(set) var hold: ReplicaHold?
+    /// Whether the record is submitted with which this suspect replica goes on alone.
+    var isSalvaged = false
 
     init(
         manager: RaftManager,

@@ -25,6 +25,8 @@ public final class GroupLog {
     public private(set) var suspicion: String?
     /// Whether the log cannot be trusted: the replica must not vote, campaign or acknowledge.
     public var isSuspect: Bool { suspicion != nil }
+    /// Whether it is suspect, but could go on alone; see ``salvage(after:)``.
+    public let canBeSalvaged: Bool
     /// The entries that the start has found damaged; others may come to light when they are read.
     public private(set) var damagedEntries: [DamagedEntry] = []
     /// Whether files with batches were missing at the start, or shorter than they should be:
@@ -89,7 +91,7 @@ public final class GroupLog {
         placement = EntryPlacement(group: state.identity.group, entryBytesMax: entryBytesMax)
         identity = state.identity
         (confState, confIndex) = state.newestConfiguration
-        suspicion = state.suspicion
+        (suspicion, canBeSalvaged) = (state.suspicion, state.canBeSalvaged)
         start = state.start
         base = store.bases.current
         // A suspect log may have heard of a new beginning, but not of the entries up to it.

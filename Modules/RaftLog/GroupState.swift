@@ -59,6 +59,7 @@ struct GroupState: Equatable, Sendable {
         case .configuration(let state, let index):
             confState = state
             confIndex = index
+            noteSalvage()
         case .prefixTruncated(let point, let hasBase):
             start = point
             self.hasBase = hasBase

@@ -25,7 +25,8 @@ extension LogDirectory {
         return logs.sorted { $0.identity.group < $1.identity.group }
     }
 
-    /// The log of a group that ``create(_:join:completion:)`` has just recorded.
+    /// The log of a group that ``create(_:join:completion:)`` has just recorded, or that has just
+    /// been salvaged.
     ///
     /// - Thread: the event loop that the group will belong to.
     /// - Throws: `unknownGroup` when it was not created or is deleted.

@@ -33,6 +33,10 @@ struct FoldedGroup: Sendable {
     var isCut = false
     /// Whether a vote or entries may be missing of which no later frame tells.
     fileprivate(set) var isUncertain = false
+    /// Whether this start has found a reason to suspect it: then no record is that of a salvage.
+    private var isNewlySuspect = false
+    /// Whether later frames have not fitted its end: then no lost entries may join them to it.
+    private var isTorn = false
     /// The last entry before missing frames in which another leader may have replaced it.
     ///
     /// A copy that is alone by now may keep it only if later entries go on from it.
@@ -193,11 +197,14 @@ extension FoldedGroup {
         {
             unproven = state.end.index
         }
+        // Out of the way, so that the record cannot end it.
+        let suspicion = isNewlySuspect ? state.suspicion.take() : nil
         state.apply(record)
+        if let suspicion { state.suspicion = suspicion }
         switch record {
         case .prefixTruncated(let point, _):
             // The entries up to there were in missing frames, and need no places any more.
-            if isUncertain, isSoleVoter, point.index > state.end.index {
+            if isUncertain, point.index > state.end.index, bridgesGap(to: point.term) {
                 (state.end, state.terms) = (point, TermRuns())
             }
             entries.removeAll { $0.row.index <= point.index }
@@ -214,7 +221,7 @@ extension FoldedGroup {
 
     fileprivate mutating func take(_ entry: WALEntry, _ missingMax: UInt64) {
         let row = entry.row
-        if isUncertain, isSoleVoter, row.index > state.end.index + 1 {
+        if isUncertain, row.index > state.end.index + 1, bridgesGap(to: row.term) {
             // The chain before it is not known, and need not be: the entry's own row has it on.
             let before = LogPoint(
                 index: row.index - 1,
@@ -240,6 +247,11 @@ extension FoldedGroup {
             entries = []
         }
         while let last = entries.last, last.row.index >= row.index { entries.removeLast() }
+        if let last = entries.last?.row, !last.isKnown, last.nextOffset < row.baseOffset {
+            // The last of a run of lost entries has all their offsets, and it was just cut.
+            let count = row.baseOffset.rawValue - last.baseOffset.rawValue
+            entries[entries.count - 1].row.offsetCount = Int32(clamping: count)
+        }
         state.append(row)
         entries.append(entry)
         while let last = changes.last, last.row.index >= row.index { changes.removeLast() }
@@ -261,7 +273,9 @@ extension FoldedGroup {
         return index == first && checkpointEnd.index + 1 == index ? checkpointEnd : nil
     }
 
-    fileprivate mutating func suspect(_ reason: String) {
+    fileprivate mutating func suspect(_ reason: String, tears: Bool = true) {
+        isNewlySuspect = true
+        if tears { isTorn = true }
         if state.suspicion == nil { state.suspicion = reason }
     }
 }
@@ -271,6 +285,19 @@ extension FoldedGroup {
 extension FoldedGroup {
     /// Whether this replica alone decides: nobody else can have had its vote or lack its word.
     var isSoleVoter: Bool { state.newestConfiguration.0.isAlone(state.identity.node) }
+
+    /// Whether the log goes on behind entries that are missing, with one of this term.
+    ///
+    /// A copy that is not alone is suspect then. But it keeps what follows for a salvage, if no
+    /// other leader can have replaced what it has so far.
+    private mutating func bridgesGap(to term: Term) -> Bool {
+        guard !isTorn else { return false }
+        if isSoleVoter { return true }
+        guard state.identity.group != .metadata, state.hasNoOtherVoter || term == state.end.term
+        else { return false }
+        suspect("entries after \(state.end.index) are missing in damaged frames", tears: false)
+        return true
+    }
 
     /// Takes over where the group stood after the last frame.
     fileprivate mutating func settle(_ standing: Standing, _ missingMax: UInt64) {
@@ -287,8 +314,8 @@ extension FoldedGroup {
         // but nobody replaces those of an only voter.
         let isGoingOn =
             wasUncertain
-            ? isSoleVoter && standing.from > state.end.index
-            : standing.from == state.end.index + 1
+            ? standing.from > state.end.index && bridgesGap(to: standing.end.term)
+            : standing.from == state.end.index + 1 && !isTorn
         guard isGoingOn, standing.end.index > state.end.index else {
             return suspect("entries from \(standing.from) on were replaced in a damaged frame")
         }
@@ -377,7 +404,7 @@ extension FoldedGroup {
             // Of several entries in which the term has changed nobody knows where it did.
             let isClear =
                 row.isKnown == isLast && (before.term == row.term || (isLast && first == nil))
-            guard isClear || isSoleVoter else {
+            guard isClear || isSoleVoter || state.lacksOnlyFrames else {
                 throw .damaged(path: path, reason: "entry \(row.index) is lost, and its term")
             }
             first = first ?? row.index

@@ -17,6 +17,7 @@ extension LogWriter.FramedPart {
     var needsCheckpoint: Bool {
         records.contains { record in
             guard case .configuration(let members, _) = record else { return record.replacesLog }
+            if store.state.suspicion != nil { return true }
             let node = store.identity.node
             if members.isAlone(node) { return !store.state.newestConfiguration.0.isAlone(node) }
             return store.state.hasNoOtherVoter && members.voters.contains { $0 != node }

@@ -4,6 +4,7 @@ import Raft
 
 // Lost frames of a write-ahead log may have said that a log begins later. The files before that
 // place are gone, so the log cannot begin where it did. An only copy finds the place by its files.
+// So does a suspect copy, since it may be salvaged.
 extension Recovery {
     /// Lets an only copy begin where it was last cleaned or trimmed; no file is changed.
     ///
@@ -11,9 +12,10 @@ extension Recovery {
     func findBeginning(of folded: inout FoldedGroup) throws(RaftLogError) {
         let identity = folded.state.identity
         let path = "\(root)/partitions/\(identity.directoryName)"
+        let isAlone = folded.isSoleVoter && folded.state.suspicion == nil
         // An internal topic is trimmed when all that counts was written to its end again. It must
         // not go on as if there had been nothing.
-        guard folded.isSoleVoter, folded.state.suspicion == nil, !folded.wasAway,
+        guard isAlone || folded.state.lacksOnlyFrames, !folded.wasAway,
             TopicName(identity.topicName)?.isInternal != true, try files.has(.directory, at: path)
         else { return }
         let names = try reading { () throws(DiskError) in try files.list(path) }

@@ -326,6 +326,10 @@ struct Recovery {
                 // What has come back may be the wrong directory: the next start looks again.
                 let isBack = folded.wasAway && reason != FoldedGroup.missingDirectory
                 let earlier = isBack ? "; \(FoldedGroup.wasMissing)" : ""
+                if state.lacksOnlyFrames {
+                    // Now it cannot be salvaged. The old words stay last: see `wasAway`.
+                    state.suspicion = state.suspicion.map { "\(path): \(reason); \($0)" }
+                }
                 state.suspicion = state.suspicion ?? "\(path): \(reason)\(earlier)"
                 progress.note("group \(state.identity.group) is damaged: \(path): \(reason)")
                 return GroupStore(

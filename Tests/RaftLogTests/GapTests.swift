@@ -112,6 +112,10 @@ private struct Gap: CustomStringConvertible {
                 )
             }
         }
+        for (group, log) in first.groups.sorted(by: { $0.key < $1.key })
+        where log.identity == history.harness.groups[group]?.identity && blocks.count % 3 > 0 {
+            if let records = try salvage(log, first) { seen[group] = records }
+        }
         for isLast in [false, true] {
             files.restart(after: .everythingUnsynced)
             let again = try Harness(files, options: first.options)
@@ -125,7 +129,9 @@ private struct Gap: CustomStringConvertible {
                 try require(records.allSatisfy(found.contains), "\(group) keeps its records")
                 // Removed records may come back with their files.
                 let written = history.truths[group]?.records ?? [:]
-                let more = found.filter { !records.contains($0) }
+                // A salvaged copy may end with records that a later leader had replaced.
+                let isSalvaged = log.hardState.term > 1_000
+                let more = isSalvaged ? [] : found.filter { !records.contains($0) }
                 try require(more.allSatisfy { written[$0.offset] == $0 }, "\(group) invents none")
                 if isLast { continue }
                 try again.append(log, term: log.hardState.term + 1, [history.batch()])
@@ -133,6 +139,28 @@ private struct Gap: CustomStringConvertible {
                 try require(seen[group]?.count == found.count + 2, "\(group) takes records")
             }
         }
+    }
+
+    /// Lets a suspect copy go on alone; its records, or nil if it cannot be salvaged.
+    private func salvage(_ suspect: GroupLog, _ harness: Harness) throws -> [SeenRecord]? {
+        guard let write = suspect.salvage(after: 1_000) else { return nil }
+        try harness.submit([write])
+        let log = try harness.directory.newGroupLog(write.group)
+        harness.groups[write.group] = log
+        try require(!log.isSuspect, "it is salvaged: \(log.suspicion ?? "")")
+        let (kept, damaged) = try harness.consume(log)
+        if log.end == history.harness.groups[write.group]?.end {
+            for record in before[write.group] ?? [] where !damaged.contains(record.offset) {
+                try require(kept.contains(record), "\(record.offset) is salvaged as it was")
+            }
+        }
+        try harness.append(log, term: log.hardState.term, [history.batch()])
+        let records = try harness.consume(log).records
+        try require(records.dropLast(2).elementsEqual(kept), "a salvaged copy takes records")
+        // A cut in lost frames may have written a segment anew, which no start syncs. A loss of
+        // power may bring the old one back: so only the new records are certain.
+        let wasCut = history.steps.contains { $0.contains(" \(write.group) cut ") }
+        return wasCut ? Array(records.suffix(2)) : records
     }
 
     /// Holds a start after one that has failed to a start that nothing has hindered.

@@ -17,13 +17,56 @@ struct RecoverReplicaHandler: InterBrokerRequestHandler {
         let result: Result<RecoverReplicaResponse, Refusal> = await broker.wait(
             on: request.group
         ) { broker, done in
-            done(broker.shard.recover(request))
+            broker.shard.recover(request, completion: done)
         }
         return try result.get()
     }
 }
 
 extension Shard {
+    /// Answers for a suspect replica, too, if the controller accepts one that is not verified.
+    func recover(
+        _ request: RecoverReplicaRequest,
+        completion: @escaping (Result<RecoverReplicaResponse, Refusal>) -> Void
+    ) {
+        guard request.verifies == false, let log = manager.replica(request.group)?.log,
+            log.identity.node == request.node, log.canBeSalvaged
+        else { return completion(recover(request)) }
+        var state = RecoverReplicaResponse(
+            term: log.hardState.term,
+            lastTerm: (try? log.term(at: log.lastIndex)) ?? 0,
+            lastIndex: log.lastIndex,
+            endOffset: log.nextOffset,
+            highWatermark: log.wholeEndOffset,
+            hasLeader: false,
+            isVoter: false
+        )
+        state.isVerified = false
+        guard let term = request.continueAfter else { return completion(.success(state)) }
+        manager.salvage(request.group, after: max(term, options.lastTerm)) { [self] result in
+            do throws(RaftHostError) {
+                let leads = try lead(salvaged: result.get())
+                completion(leads ? .success(state) : .failure(.replicaDamaged))
+            } catch {
+                completion(.failure(Refusal("\(error)")))
+            }
+        }
+    }
+
+    /// Starts a salvaged log in the place of its silent replica; false if more damage shows.
+    ///
+    /// As at a start, the event loop waits while the entries behind the last saved state are read.
+    private func lead(salvaged log: GroupLog) throws(RaftHostError) -> Bool {
+        let group = log.identity.group
+        unhost(group)
+        manager.stopRaftGroup(group, log.identity.node, purge: false) { _ in }
+        let partition = makePartition(log.identity)
+        try manager.recover(log, stateMachine: partition)
+        host(partition)
+        manager.campaign(group)
+        return partition.replica?.isSuspect == false
+    }
+
     /// Answers what the replica held before it went on, if it is to go on.
     func recover(_ request: RecoverReplicaRequest) -> Result<RecoverReplicaResponse, Refusal> {
         eventLoop.preconditionInEventLoop()

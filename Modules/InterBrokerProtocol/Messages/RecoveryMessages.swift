@@ -16,6 +16,8 @@ public struct RecoverReplicaRequest: InterBrokerRequest {
     /// nil only asks what it holds.
     public var continueAfter: Term?
     /// Whether the replica is to verify its records; the request is repeated until that is done.
+    ///
+    /// False, unlike nil, also accepts a suspect replica that can be salvaged.
     public var verifies: Bool?
 
     /// Makes a value from its fields.
@@ -57,6 +59,8 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
     /// The offset after its last record.
     public var endOffset: Offset
     /// The offset after the last record that it knows to be committed.
+    ///
+    /// A suspect replica names its first hole, or else its end.
     public var highWatermark: Offset
     /// Whether it leads or hears a leader.
     public var hasLeader: Bool
@@ -68,6 +72,8 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
     public var voterLists: [[NodeID]]?
     /// Whether its committed records were read, and are whole; nil unless that was asked for, and
     /// from older releases.
+    ///
+    /// A suspect replica always says false.
     public var isVerified: Bool?
 
     /// Makes a value from its fields.
