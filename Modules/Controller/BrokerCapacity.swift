@@ -32,8 +32,10 @@ struct BrokerCapacity {
 }
 
 extension ClusterController {
-    /// Notes what a broker says of its disks; a decommission may have waited for room there.
-    func noteDisks(of broker: BrokerID, areFull: Bool) {
+    /// Notes what a broker says of its disks; a decommission may have waited for that, or for room.
+    func noteDisks(of broker: BrokerID, in session: SessionID, areFull: Bool) {
+        let isFirst = leaderState?.diskReporters.updateValue(session, forKey: broker) != session
+        if isFirst, !store.metadata.leavingBrokers.isEmpty { leaderState?.needsPlan = true }
         if areFull {
             leaderState?.fullBrokers.insert(broker)
         } else if leaderState?.fullBrokers.remove(broker) != nil {

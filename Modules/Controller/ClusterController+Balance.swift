@@ -134,9 +134,9 @@ extension ClusterController {
         guard metadata.brokers.contains(where: { metadata.isLeaving($0.id) }) else { return }
         let room = Self.copyMovesMax - metadata.advancingReassignmentCount
         guard room > 0, !leaderState.isEmptyingBrokers else { return }
-        // A new leader does not know yet whose disks are full.
+        // After a start of this leader or of a broker, it is not known yet whose disks are full.
         let takers = metadata.onlineBrokers.filter { !metadata.isLeaving($0.id) }
-        guard takers.allSatisfy({ leaderState.callers[$0.id] != nil }) else { return }
+        guard takers.allSatisfy({ leaderState.diskReporters[$0.id] == $0.session }) else { return }
         var balancer = metadata.balancer(replicasMax: configuration.partitionsPerBrokerMax)
         let full = leaderState.fullBrokers.sorted()
         let moves = balancer.evacuate(atMost: room, avoiding: full).moves

@@ -203,7 +203,7 @@ extension ClusterController {
         leaderState?.tracker.heard(id, at: clock.now)
         noteClock(request.unixMilliseconds, of: id)
         leaderState?.tracker.noteWrites(of: id, hang: request.hasHangingWrites == true)
-        noteDisks(of: id, areFull: request.hasFullDisks == true)
+        noteDisks(of: id, in: request.session, areFull: request.hasFullDisks == true)
         leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         called(id, giving: request.givenKey)
         leaderState?.pushes.holds(request.metadataVersion, id)

@@ -87,6 +87,8 @@ public actor ClusterController {
         var needsPlan = true
         /// The brokers whose last heartbeat said that all their disks are full.
         var fullBrokers: Set<BrokerID> = []
+        /// The session of each broker's last heartbeat: a registration says nothing of disks.
+        var diskReporters: [BrokerID: SessionID] = [:]
         /// Whether moves that give topics more copies are being committed.
         var isAddingCopies = false
         /// Whether moves away from decommissioned brokers are being committed.

@@ -51,4 +51,26 @@ import Testing
         }
         try await next.settle { next.metadata.replicaCount(on: 2) == 2 }
     }
+
+    @Test(arguments: [false, true])
+    func `a decommission waits for the first heartbeat of a broker`(isNewLeader: Bool) async throws
+    {
+        var world = await World()
+        try await world.registerAll(2)
+        _ = try await world.createTopic("orders", partitions: 2, replicas: 1)
+        for id in Int32(1)...2 {
+            world.brokers.change(id) { $0.featureLevel = FeatureLevel.newest }
+        }
+        _ = try await world.log.propose(.setFeatureLevel(FeatureLevel.newest))
+        await world.beat()
+        try await world.lose(2)
+        _ = try await world.log.propose(.decommissionBroker(1))
+        if isNewLeader { world = await world.successor() }
+        world.brokers.change(2) { $0.isUp = true }
+        try await world.register(2, session: 2, level: FeatureLevel.newest)
+        await world.controller.emptyLeavingBrokers()
+        await world.finishTasks()
+        #expect(world.metadata.reassignmentCount == 0)
+        try await world.settle { world.metadata.replicaCount(on: 2) == 2 }
+    }
 }

@@ -106,6 +106,7 @@ import Testing
         for id in Int32(1)...3 { try await world.register(id, level: FeatureLevel.newest) }
         #expect(try await world.createTopic("orders", partitions: 6).errorCode == 0)
         try await world.register(4, level: FeatureLevel.newest)
+        await world.beat()
         let controller = world.controller
         world.log.hold { if case .reassignPartition = $0 { true } else { false } }
         _ = try await world.log.propose(.decommissionBroker(1))
