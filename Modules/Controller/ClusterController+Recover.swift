@@ -271,10 +271,11 @@ extension ClusterController {
         guard StartPartitionRaftGroupRequest.Origin(offset: offset, term: term).isPossible else {
             throw RequestFailure(.invalidRequest, "no partition can begin at offset \(offset)")
         }
+        let full = leaderState.fullBrokers.sorted()
         let emptying = PartitionEmptying(
             of: info,
             in: metadata,
-            brokers: try LostPartition.brokers(for: info, in: metadata),
+            brokers: try LostPartition.brokers(for: info, avoiding: full, in: metadata),
             origin: PartitionOrigin(offset: offset, term: term)
         )
         try await commitOrThrow(.emptyPartition(emptying))

@@ -47,14 +47,17 @@ enum LostPartition {
     /// The brokers of the new replicas: the same as before, as far as they run and stay.
     ///
     /// There are fewer than before only if the cluster has too few.
+    /// - Parameter full: brokers with full disks, the last choice in place of a lost one.
     static func brokers(
         for info: PartitionInfo,
+        avoiding full: [BrokerID],
         in metadata: ClusterMetadata
     ) throws(RequestFailure) -> [BrokerID] {
         let loads = metadata.loads().filter { $0.isOnline && !$0.isLeaving }
         let kept = info.desired.map(\.broker).filter { id in loads.contains { $0.broker == id } }
         let count = min(info.desired.count, loads.count)
         var assigner = PartitionAssigner(loads)
+        assigner.avoid(full: full)
         let brokers: [BrokerID]?
         if kept.isEmpty {
             brokers = (try? assigner.assign(partitions: 1, replicationFactor: count))?.first

@@ -70,6 +70,17 @@ import Testing
         #expect(try info(world).brokers != [BrokerID(home)])
     }
 
+    @Test(arguments: [0, 1])
+    func `a partition begins again on a broker that has room`(full: Int) async throws {
+        let (world, home) = try await started()
+        let others = (Int32(1)...3).filter { $0 != home }.map { BrokerID($0) }
+        try await world.lose(home)
+        _ = try await world.log.propose(.decommissionBroker(BrokerID(home)))
+        await world.controller.noteDisks(of: others[full], in: session(1), areFull: true)
+        #expect(try await empty(world) == "")
+        #expect(try info(world).brokers == [others[1 - full]])
+    }
+
     @Test func `a broker that is given up does not hold the feature level back`() async throws {
         let (world, home) = try await started(at: FeatureLevel.emptiedPartitions - 1)
         for id: Int32 in 1...3 {
