@@ -43,6 +43,8 @@ struct FoldedGroup: Sendable {
     private var unproven: LogIndex?
     /// The place after the last entry of the checkpoint.
     let checkpointEnd: LogPoint
+    /// The last entry that the checkpoint knew to be committed.
+    let checkpointCommit: LogIndex
     /// Whether this is an only copy whose directory was missing at an earlier start.
     private(set) var wasAway = false
 
@@ -54,7 +56,7 @@ struct FoldedGroup: Sendable {
     init(checkpoint state: GroupState) {
         self.state = state
         trusted = state.end.index
-        checkpointEnd = state.end
+        (checkpointEnd, checkpointCommit) = (state.end, state.hardState.commit)
         guard let reason = state.suspicion,
             reason.hasSuffix(Self.missingDirectory) || reason.hasSuffix(Self.wasMissing)
         else { return }

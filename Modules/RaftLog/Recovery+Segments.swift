@@ -65,6 +65,26 @@ extension Recovery {
         return store
     }
 
+    /// Lets a suspect copy end before a segment that a cut in lost frames has written anew.
+    ///
+    /// Its files hold another leader's entries, which do not fit the terms that are known here. No
+    /// sync has made them durable: after a salvage, a loss of power would change its records.
+    func dropReplaced(of folded: inout FoldedGroup, _ path: String) throws(RaftLogError) {
+        let state = folded.state
+        guard state.lacksOnlyFrames else { return }
+        let search = try SegmentSearch(path, state.identity.group, files)
+        let certain = max(folded.checkpointCommit, state.start.index)
+        for first in state.segments where certain < first && first <= folded.trusted {
+            guard let row = search.row(at: first, first, path),
+                row.term != state.terms.term(at: first)
+            else { continue }
+            folded.state.end = try place(before: first, after: state.start, state, path)
+            folded.state.terms.cut(from: first)
+            (folded.trusted, folded.entries, folded.isCut) = (first - 1, [], true)
+            return
+        }
+    }
+
     /// The segments that began after the last checkpoint before a group's directory went missing.
     ///
     /// The start without the directory could not write their entries again, so no checkpoint names

@@ -303,10 +303,11 @@ struct Recovery {
         let path = "\(root)/partitions/\(folded.state.identity.directoryName)"
         dismissOldFailures(of: folded, path)
         do {
+            var folded = folded
+            try dropReplaced(of: &folded, path)
             let store = try believed(folded, path)
             store.referredSegments = Set(folded.entries.lazy.compactMap(\.segment))
             if folded.state.hasBase { try loadBase(of: folded, into: store) }
-            var folded = folded
             try checkReferences(&folded.entries, in: path)
             if folded.entries.contains(where: { !$0.isWhole }) {
                 let search = try SegmentSearch(path, folded.state.identity.group, files)

@@ -107,7 +107,8 @@ struct SegmentSearch {
         return nil
     }
 
-    private func row(at index: LogIndex, _ first: LogIndex, _ directory: String) -> EntryRow? {
+    /// An entry's row in the segment that begins at `first`; nil if it is damaged or lost.
+    func row(at index: LogIndex, _ first: LogIndex, _ directory: String) -> EntryRow? {
         let position = SegmentPath.rowPosition(index, first: first)
         let path = SegmentPath.of(directory, first, "entries")
         guard let bytes = read(path, EntryRow.diskBytes, at: position) else { return nil }

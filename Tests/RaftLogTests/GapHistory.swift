@@ -12,6 +12,8 @@ final class GapHistory {
     /// What was acknowledged of one replica.
     struct Truth {
         var records: [Offset: SeenRecord] = [:]
+        /// The records whose offsets a later leader has used again.
+        var replaced: [SeenRecord] = []
         /// The last entry after each write of entries, by the block of its frame.
         var ends: [Int: LogIndex] = [:]
         /// The block of the frame that has created the replica.
@@ -183,7 +185,8 @@ final class GapHistory {
             truths[write.group]?.ends[block] = entry.row.index
             guard entry.row.isBatch else { continue }
             for record in try SeenRecord.read(bytes).records {
-                truths[write.group]?.records[record.offset] = record
+                let old = truths[write.group]?.records.updateValue(record, forKey: record.offset)
+                if let old { truths[write.group]?.replaced.append(old) }
             }
         }
         try harness.submit([write])

@@ -11,7 +11,7 @@ import Testing
     @Test func `lost frames cost no more than they must`() throws {
         let count: UInt64 = TestSize.pick(quick: 15, usual: 200, all: 1_500)
         // These have shown rare mistakes.
-        let rare: [UInt64] = [13, 44, 80, 161, 906]
+        let rare: [UInt64] = [13, 44, 80, 150, 161, 558, 610, 906, 1_490]
         for seed in Set(0..<count).union(rare).sorted() {
             let history = try GapHistory(seed: seed)
             let before = try history.harness.groups.mapValues {
@@ -129,9 +129,11 @@ private struct Gap: CustomStringConvertible {
                 try require(records.allSatisfy(found.contains), "\(group) keeps its records")
                 // Removed records may come back with their files.
                 let written = history.truths[group]?.records ?? [:]
-                // A salvaged copy may end with records that a later leader had replaced.
+                // So may a batch that a salvaged copy refers to, and a lost cut has overwritten.
+                let refers = first.options.referencedBytesMin < Harness.options.referencedBytesMin
                 let isSalvaged = log.hardState.term > 1_000
-                let more = isSalvaged ? [] : found.filter { !records.contains($0) }
+                let own = isSalvaged && refers ? history.truths[group]?.replaced ?? [] : []
+                let more = found.filter { !records.contains($0) && !own.contains($0) }
                 try require(more.allSatisfy { written[$0.offset] == $0 }, "\(group) invents none")
                 if isLast { continue }
                 try again.append(log, term: log.hardState.term + 1, [history.batch()])
@@ -157,10 +159,7 @@ private struct Gap: CustomStringConvertible {
         try harness.append(log, term: log.hardState.term, [history.batch()])
         let records = try harness.consume(log).records
         try require(records.dropLast(2).elementsEqual(kept), "a salvaged copy takes records")
-        // A cut in lost frames may have written a segment anew, which no start syncs. A loss of
-        // power may bring the old one back: so only the new records are certain.
-        let wasCut = history.steps.contains { $0.contains(" \(write.group) cut ") }
-        return wasCut ? Array(records.suffix(2)) : records
+        return records
     }
 
     /// Holds a start after one that has failed to a start that nothing has hindered.

@@ -77,6 +77,35 @@ import Testing
         #expect(try restart(harness).groups[1001]?.wholeEndOffset == hole)
     }
 
+    @Test func `it ends before a segment that a lost cut has written anew`() throws {
+        let first = try Harness()
+        let (old, other) = (try first.create(1001), try first.create(1002, isAlone: true))
+        let large = makeBatch(bytes: first.options.segmentBytesMax)
+        try first.append(old, term: 1, [large], commit: 1)
+        try first.append(old, term: 1, [makeBatch(), makeBatch()])
+        let writer = first.directory.writer
+        writer.beginCheckpoint()
+        first.run()
+        writer.isCheckpointing = true
+        let start = writer.position
+        try first.submit([first.prepare(old, term: 2, from: 2, [makeBatch(records: 9)])])
+        _ = try first.readAll(old)
+        try first.append(other, term: 1, [makeBatch()])
+        let end = writer.position
+        try first.append(other, term: 1, [makeBatch()])
+        first.files.restart(after: .nothing)
+        let file = try first.files.open(try #require(writer.current).file.path, .write)
+        try file.writeZeros(from: start, to: end)
+
+        let harness = try Harness(first.files)
+        try harness.submit([try #require(harness.groups[1001]?.salvage(after: 70))])
+        let log = try harness.directory.newGroupLog(1001)
+        #expect(log.lastIndex == 1 && log.nextOffset == 1)
+        try harness.append(log, term: 71, [makeBatch()])
+        let again = try restart(harness)
+        #expect(try again.readAll(try #require(again.groups[1001])).map(\.term) == [1, 71])
+    }
+
     @Test func `members that were recorded before the damage end no suspicion`() throws {
         let (harness, _) = try lose(framesOf: 1001, Self.members[1]) { harness, log in
             let alone = ConfState(voters: [Self.one])
