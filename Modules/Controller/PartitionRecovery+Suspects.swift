@@ -53,6 +53,8 @@ extension PartitionRecovery {
         guard !other.hasLeader, isHeld(sound) || isWorse(sound, suspect) else { return false }
         // Of two voters, each has all that was acknowledged.
         let hasAll = other.isVoter == true && other.voterLists?.allSatisfy { $0.count <= 2 } == true
-        return !hasAll && own.endOffset > other.endOffset
+        // Nobody says where its hole ends: it may lack all that the sound one has from there on.
+        let risk = max(0, other.endOffset.rawValue &- own.highWatermark.rawValue)
+        return !hasAll && own.endOffset.rawValue &- other.endOffset.rawValue > risk
     }
 }

@@ -387,7 +387,9 @@ extension FakeBrokers.Broker {
             return MetadataChangedResponse(metadataVersion: version)
         case let recovery as RecoverReplicaRequest:
             guard !kept.contains(recovery.group) else { throw .replicaStopped }
-            guard let state = held[recovery.group] else { throw Refusal("not running") }
+            guard var state = held[recovery.group] else { throw Refusal("not running") }
+            // Only a suspect copy, which has no vote, says this without being asked.
+            if recovery.verifies != true, state.isVoter != false { state.isVerified = nil }
             if let term = recovery.continueAfter { alone[recovery.group] = term }
             return state
         default: throw Refusal("not played here")

@@ -57,6 +57,15 @@ import Testing
         #expect(shown.map(\.isSuspect) == [true, true, false])
     }
 
+    @Test func `a hole counts against it, as far as a sound copy has these records`() {
+        var holed = suspect(1, end: 50)
+        holed.state?.highWatermark = 20
+        #expect(choice(holed, sound(2, end: 49, voters: 3)) == 2)
+        #expect(choice(holed, sound(2, end: 35, voters: 3)) == 2)
+        #expect(choice(holed, sound(2, end: 34, voters: 3)) == 1)
+        #expect(choice(holed, sound(2, end: 9)) == 1)
+    }
+
     @Test func `it is never taken while the others can have a leader`() {
         let first = suspect(1, end: 50)
         #expect(choice(first, sound(2, end: 9, voters: 3), sound(3, end: 9, voters: 3)) == nil)
