@@ -176,6 +176,15 @@ extension QuorumHandlers {
         }
     }
 
+    /// The offset below which a recovery keeps all records.
+    ///
+    /// Suspect copies are named only if one of them is taken: then its hole counts, whatever the
+    /// sound ones have.
+    static func completeEnd(of copies: [RecoverReplicaResponse]) -> Offset {
+        let suspects = copies.filter { $0.isVerified == false }
+        return suspects.map(\.highWatermark).min() ?? copies.map(\.highWatermark).max() ?? 0
+    }
+
     private static func describe(
         _ name: String,
         _ number: Int32,
@@ -185,7 +194,7 @@ extension QuorumHandlers {
         var partition = Topic.PartitionData()
         partition.partitionIndex = number
         partition.leaderId = -1
-        partition.highWatermark = copies.compactMap(\.state?.highWatermark.rawValue).max() ?? 0
+        partition.highWatermark = completeEnd(of: copies.compactMap(\.state)).rawValue
         partition.leaderEpoch = copies.compactMap(\.state?.lastTerm.leaderEpoch).max() ?? 0
         partition.currentVoters = copies.map { copy in
             var state = Topic.PartitionData.ReplicaState()
