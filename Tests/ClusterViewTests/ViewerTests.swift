@@ -214,6 +214,7 @@ import Testing
         #expect(waiting?.what.contains("broker 2 are behind, or wait for broker 3") == true)
         #expect(waiting?.advice.contains("Bring back broker 3") == true)
         #expect(finding(removing: [3])?.advice.hasPrefix("They catch up") == true)
+        #expect(finding(removing: [3])?.advice.contains("move that copy away and back") == true)
         cluster.brokers[1].condition = BrokerCondition(diskState: 2)
         #expect(finding(removing: [3])?.advice.contains("broker 2; then they catch up") == true)
     }

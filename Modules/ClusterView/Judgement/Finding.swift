@@ -381,7 +381,11 @@ public struct Finding: Encodable, Equatable, Sendable {
                 : "Make room on the disk of broker \(Words.list(full)); then they catch up."
             return Finding(
                 what: "Copies on broker \(Words.list(behind)) are behind: \(shortage.name).",
-                advice: "\(remedy) If not, look at the disk and network of these brokers."
+                advice: """
+                    \(remedy) If not, look at the disk and network of these brokers. If the \
+                    controllers' journal says that one "does not run its replica", also after its \
+                    restart, move that copy away and back with martlet cluster reassign.
+                    """
             )
         }
     }
