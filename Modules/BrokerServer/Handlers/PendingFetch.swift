@@ -297,10 +297,19 @@ extension PendingFetch {
         return broker.memory.isFarOverBudget && broker.memory.held > limits.heldMax
     }
 
+    /// Whether an item has records on disk that are not known to be too large for this answer.
+    private func isWorthReading(_ place: Int, _ bytesMax: Int) -> Bool {
+        let item = items[place]
+        guard place != coldFirst, bytes > 0, let known = partitions[place]?.unsentBatch,
+            known.offset == item.offset
+        else { return item.isCold }
+        return item.isCold && known.bytes <= min(item.bytesMax, bytesMax - bytes)
+    }
+
     /// Reads the cold partitions one after the other, each with the room that is left.
     private func readCold(from start: Int, bytesMax: Int) {
         guard wastedReads < Self.wastedReadsMax,
-            let place = items[start...].firstIndex(where: \.isCold),
+            let place = (start..<items.count).first(where: { isWorthReading($0, bytesMax) }),
             let partition = partitions[place]
         else { return answer() }
         // The first partition with data gets its full room, whatever later ones found in memory.
@@ -343,6 +352,7 @@ extension PendingFetch {
         case .success(let records)
         where place != coldFirst && bytes > 0 && records.readableBytes > room:
             wastedReads += 1
+            partitions[place]?.unsentBatch = (items[place].offset, records.readableBytes)
         case .success(let records) where records.readableBytes > room && lacksMemory:
             wastedReads += 1
         case .success(let records):

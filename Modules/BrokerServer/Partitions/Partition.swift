@@ -70,6 +70,10 @@ public final class Partition {
     var waitingFetches: [ObjectIdentifier: ParkedFetch] = [:]
     /// For each read from disk that began while this replica led: a function that fails its fetch.
     var readingFetches: [ObjectIdentifier: () -> Void] = [:]
+    /// The last batch that a fetch read from disk and found too large.
+    ///
+    /// Later fetches with too little room skip it, so they reach the partitions behind this one.
+    var unsentBatch: (offset: Offset, bytes: Int)?
     /// Whether the purgatory looks at this partition at the end of the turn.
     var isInPurgatoryQueue = false
     /// Whether waiting fetches must answer even without enough data.

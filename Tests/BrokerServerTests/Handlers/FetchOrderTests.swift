@@ -9,26 +9,32 @@ import Testing
     @Test(arguments: [false, true])
     func `few batches that do not fit are read from disk`(isAnswerFull: Bool) async throws {
         let first = try await TestBroker.start()
-        try await first.createTopic("t")
+        let topics = (0...PendingFetch.wastedReadsMax).map { "t\($0)" }
         let writer = try await first.client()
         let long = String(repeating: "x", count: 1_000)
-        _ = try await ServingTests.produce(writer, "t", testBatch([long]))
-        for _ in 0..<5 { _ = try await ServingTests.produce(writer, "t", testBatch(["a"])) }
+        for topic in topics {
+            try await first.createTopic(topic)
+            for value in [long, "a", "a", "a", "a", "a"] {
+                _ = try await ServingTests.produce(writer, topic, testBatch([value]))
+            }
+        }
         try await first.stop()
         let broker = try await TestBroker.start(after: first)
-        await broker.waitForLeaders(of: "t")
+        for topic in topics { await broker.waitForLeaders(of: topic) }
         let client = try await broker.client()
-        for misses in [PendingFetch.wastedReadsMax - 1, PendingFetch.wastedReadsMax] {
-            var request = ServingTests.fetchRequest("t", 0, bytesMax: isAnswerFull ? 1_100 : 1)
-            if isAnswerFull { request.maxBytes = 1_500 }
-            request.topics = Array(repeating: request.topics[0], count: 1 + misses)
-            // This batch fits, so the answer shows whether the fetch has read on.
-            request.topics += ServingTests.fetchRequest("t", 1, bytesMax: 100).topics
+        // This batch fits, so the answer shows whether the fetch has read on.
+        var request = ServingTests.fetchRequest("t0", 1, bytesMax: 100)
+        let large = topics.flatMap {
+            ServingTests.fetchRequest($0, 0, bytesMax: isAnswerFull ? 1_100 : 1).topics
+        }
+        request.topics = large + request.topics
+        if isAnswerFull { request.maxBytes = 1_500 }
+        // The second fetch knows which batches are too large, and skips them.
+        for expected in [[long], [long, "a"]] {
             let response = try await client.call(.fetch, 12, request, FetchResponse.self)
             let partitions = response.responses.flatMap(\.partitions)
             let values = partitions.flatMap { testValues($0.records) }
             let answered = partitions.count { $0.errorCode == 0 && $0.highWatermark == 6 }
-            let expected = misses < PendingFetch.wastedReadsMax ? [long, "a"] : [long]
             #expect(values == expected && answered == request.topics.count)
         }
         try await broker.stop()
