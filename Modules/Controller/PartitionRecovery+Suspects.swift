@@ -17,12 +17,7 @@ extension PartitionRecovery {
     ///
     /// Those that may have what it has lost are left, too: then a person has to insist.
     static func withoutNeedlessSuspects(_ answers: [PartitionCopy]) -> [PartitionCopy] {
-        let sound = answers.filter { !$0.isSuspect }
-        let needed = answers.filter { copy in
-            copy.isSuspect && copy.state?.lastIndex != 0
-                && sound.allSatisfy { hasMore(copy, than: $0) }
-        }
-        let best = bestSuspect(of: needed)
+        let best = bestSuspect(of: answers)
         return answers.map { copy in
             guard let kept = best?.state, let own = copy.state else { return copy.unlessSuspect }
             let mayFillHole = kept.highWatermark < min(kept.endOffset, own.endOffset)
@@ -40,9 +35,16 @@ extension PartitionRecovery {
         return suspect
     }
 
-    /// The newest one; among equals, the one whose first hole comes last.
+    /// The newest one of those that have more than all sound ones.
+    ///
+    /// Among equals it is the one whose first hole comes last.
     private static func bestSuspect(of copies: [PartitionCopy]) -> PartitionCopy? {
-        copies.filter(\.isSuspect).max { one, other in
+        let sound = copies.filter { !$0.isSuspect }
+        let needed = copies.filter { copy in
+            copy.isSuspect && copy.state?.lastIndex != 0
+                && sound.allSatisfy { hasMore(copy, than: $0) }
+        }
+        return needed.max { one, other in
             let hasEarlierHole = (one.state?.highWatermark ?? 0) < (other.state?.highWatermark ?? 0)
             return isWorse(one, other) || (!isWorse(other, one) && hasEarlierHole)
         }

@@ -66,6 +66,14 @@ import Testing
         #expect(choice(holed, sound(2, end: 9)) == 1)
     }
 
+    @Test func `one that has lost against a sound copy is not taken because of a third`() {
+        var (good, poor) = (suspect(1, end: 50), suspect(3, end: 51))
+        good.state?.highWatermark = 45
+        poor.state?.highWatermark = 0
+        #expect(choice(sound(2, end: 40, voters: 3), poor) == 2)
+        #expect(choice(good, sound(2, end: 40, voters: 3), poor) == 1)
+    }
+
     @Test func `it is never taken while the others can have a leader`() {
         let first = suspect(1, end: 50)
         #expect(choice(first, sound(2, end: 9, voters: 3), sound(3, end: 9, voters: 3)) == nil)
