@@ -330,7 +330,10 @@ struct Recover: ToolCommand {
         case nil: print("  no copy can be read now")
         case 0?: print("  only empty copies are left: all that the others held would be lost")
         case let best? where committed <= 0:
-            print("  what only lost copies had from \(best) on is missing")
+            print(
+                "  it is not known whether the records below \(best) are complete; what only lost "
+                    + "copies had from \(best) on is missing"
+            )
         case let best?:
             print(
                 "  records below \(committed) are complete; later ones are kept as far as the best "

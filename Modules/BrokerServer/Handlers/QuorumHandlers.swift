@@ -179,8 +179,16 @@ extension QuorumHandlers {
     /// The offset below which a recovery keeps all records.
     ///
     /// Suspect copies are named only if one of them is taken: then its hole counts, whatever the
-    /// sound ones have.
-    static func completeEnd(of copies: [RecoverReplicaResponse]) -> Offset {
+    /// sound ones have. A copy out of a backup that is longer than a voter has records of its own,
+    /// and nobody knows from where on.
+    static func completeEnd(of answers: [PartitionCopy]) -> Offset {
+        let copies = answers.compactMap(\.state)
+        let voted = copies.filter { $0.isVoter == true }.map(\.endOffset).max() ?? 0
+        let hasTwoHistories = answers.contains { copy in
+            guard let own = copy.state, own.isVoter == false else { return false }
+            return own.voterLists == [[copy.node]] && voted > 0 && own.endOffset > voted
+        }
+        guard !hasTwoHistories else { return 0 }
         let suspects = copies.filter { $0.isVerified == false }
         return suspects.map(\.highWatermark).min() ?? copies.map(\.highWatermark).max() ?? 0
     }
@@ -194,7 +202,7 @@ extension QuorumHandlers {
         var partition = Topic.PartitionData()
         partition.partitionIndex = number
         partition.leaderId = -1
-        partition.highWatermark = completeEnd(of: copies.compactMap(\.state)).rawValue
+        partition.highWatermark = completeEnd(of: copies).rawValue
         partition.leaderEpoch = copies.compactMap(\.state?.lastTerm.leaderEpoch).max() ?? 0
         partition.currentVoters = copies.map { copy in
             var state = Topic.PartitionData.ReplicaState()
