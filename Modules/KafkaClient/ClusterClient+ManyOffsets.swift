@@ -60,7 +60,7 @@ extension ClusterClient {
     /// Whether all partitions have had the same leaders since a topic was described.
     ///
     /// The leaders themselves are asked: other brokers go on naming one that has stepped down.
-    func hasKeptLeaders(_ topic: TopicDescription) async -> Bool {
+    public func hasKeptLeaders(_ topic: TopicDescription) async -> Bool {
         let names = topic.partitions.map { PartitionName(topic.name, $0.id) }
         let ends = await askLeaders(of: names, at: -1)
         return topic.partitions.allSatisfy { partition in

@@ -344,11 +344,16 @@ struct Recover: ToolCommand {
 
     /// Waits until clients are told of the new leader.
     static func follow(_ partition: PartitionName, _ client: ClusterClient) async throws {
+        // For a moment brokers may name the former leader, so it is asked itself. But not for
+        // long: the new one may be out of this tool's reach.
+        let trustedFrom = ContinuousClock.now + .seconds(5)
         for _ in 0..<looksMax {
-            let topic = try await client.describe(topic: partition.topic)
-            let found = topic.partitions.first { $0.id == partition.partition }
-            if let leader = found?.leader, leader >= 0 {
-                return print("\(partition) goes on with broker \(leader)")
+            let isTrusted = ContinuousClock.now >= trustedFrom
+            var topic = try await client.describe(topic: partition.topic)
+            topic.partitions.removeAll { $0.id != partition.partition }
+            if let leader = topic.partitions.first?.leader, leader >= 0 {
+                let leads = if isTrusted { true } else { await client.hasKeptLeaders(topic) }
+                if leads { return print("\(partition) goes on with broker \(leader)") }
             }
             try await Task.sleep(for: .milliseconds(200))
         }
