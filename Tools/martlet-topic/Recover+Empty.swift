@@ -40,6 +40,8 @@ extension Recover {
             }
             try await Self.follow(partition, client)
         }
+        guard partitions.contains(where: Self.keepsTransactions) else { return }
+        await Self.tellOfAllTransactions(client)
     }
 
     /// The highest offset that is believed of a group: a million records a second for nine years.

@@ -77,6 +77,9 @@ struct Recover: ToolCommand {
             }
             let read = ends.filter { !Self.isInternal($0.key) }
             let named = await Self.nameGroups(beyond: read, recovering: partitions, client)
+            if partitions.contains(where: Self.keepsTransactions) {
+                print(Self.forgottenTransactions)
+            }
             let bare = ends.values.count { $0 == 0 }
             let loss = bare == 0 ? "" : ", \(bare) without any record"
             let count = Words.count(ends.count, "partition")
@@ -96,7 +99,15 @@ struct Recover: ToolCommand {
             if !yes { try await Self.requireSame(copies, of: partitions, client) }
             try await saying(whenInterrupted: Self.interruption) {
                 // Internal topics come first: then the groups that they keep can be asked, too.
-                var outcomes = try await recover(partitions.filter(Self.isInternal), copies, client)
+                let inner = partitions.filter(Self.isInternal)
+                var outcomes = try await recover(inner, copies, client) { partition in
+                    // Groups' offsets are written in transactions, too.
+                    await Self.tellOfTransactions(in: partition, before: ends[partition], client)
+                    return true
+                }
+                let hasForgotten = zip(inner, outcomes).contains { partition, outcome in
+                    Self.keepsTransactions(partition) && (try? outcome.get()) != nil
+                }
                 let readers = await Self.readers(of: Array(read.keys), besides: named, client)
                 let others = partitions.filter { !Self.isInternal($0) }
                 outcomes += try await recover(others, copies, client) { partition in
@@ -105,6 +116,7 @@ struct Recover: ToolCommand {
                     await Self.tellOfTransactions(in: partition, before: read[partition], client)
                     return isBack
                 }
+                if hasForgotten { await Self.tellOfAllTransactions(client) }
                 let areSetBack = try outcomes.map { try $0.get() }
                 guard isFinished, !areSetBack.contains(false) else { throw Self.groupsLeft }
             }
@@ -134,7 +146,7 @@ struct Recover: ToolCommand {
         _ partitions: [PartitionName],
         _ copies: [PartitionName: [CopyDescription]],
         _ client: ClusterClient,
-        setBack: @escaping @Sendable (PartitionName) async -> Bool = { _ in true }
+        setBack: @escaping @Sendable (PartitionName) async -> Bool
     ) async throws -> [Result<Bool, any Error>] {
         let bootstrap = try cluster.addresses()
         let (toVerify, timeout) = (noVerify ? [:] : copies, cluster.timeout)
@@ -158,28 +170,6 @@ struct Recover: ToolCommand {
             }
             return .success(await setBack(partition))
         }
-    }
-
-    /// Warns of a transaction that has begun before the best copy's end: its marker may be lost.
-    private static func tellOfTransactions(
-        in partition: PartitionName,
-        before end: Int64?,
-        _ client: ClusterClient
-    ) async {
-        // The first question waits until the new leader answers.
-        guard let end, let latest = try? await client.offsets(of: [partition], at: .latest),
-            let stable = await client.lastStableOffsets(of: [partition])[partition],
-            stable < min(end, latest[partition] ?? 0)
-        else { return }
-        let place = "\(partition.topic)/\(partition.partition)"
-        Terminal.say(
-            """
-            martlet topic: warning: a transaction is open in \(partition) from offset \(stable) \
-            on. If its end is lost, committed readers wait, and its producer's next transaction \
-            decides it. Look before producers go on: martlet txn describe \
-            \(ShellWord.partitionOption(place))
-            """
-        )
     }
 
     /// Asks for the recovery of a partition; gives the reason if that is refused.

@@ -68,6 +68,16 @@ extension ClusterTests {
                 #expect(done.errors.contains("open in orders-0 from offset 1 on"), "\(done.report)")
                 #expect(done.errors.contains("martlet txn describe --partition orders/0"))
                 #expect(!done.errors.contains("open in orders-1"), "\(done.report)")
+                let asked = try await cluster.attempt("topic", "recover __transaction_state/0")
+                #expect(asked.output.contains("Coordinators may forget"), "\(asked.report)")
+                let own = try await cluster.attempt("topic", "recover __transaction_state/0 --yes")
+                try #require(own.isSuccess, "\(own.report)")
+                #expect(!own.errors.contains("orders-1"), "\(own.report)")
+                // On a slow machine its time is over, and the coordinator ends it at once.
+                let open = try await cluster.attempt("txn", "describe --partition orders/0")
+                if open.output.contains("copy-1") {
+                    #expect(own.errors.contains("at offset 1 of orders-0"), "\(own.report)")
+                }
             }
         }
 
