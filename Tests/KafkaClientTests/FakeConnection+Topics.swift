@@ -64,7 +64,10 @@ extension FakeConnection {
         var response = IncrementalAlterConfigsResponse()
         response.responses = [.init()]
         let changes = request.resources.flatMap(\.configs)
-        if changes.contains(where: { $0.name == "unknown" }) {
+        if state.settingsTimeouts > 0 {
+            state.settingsTimeouts -= 1
+            response.responses[0].errorCode = KafkaError.requestTimedOut.rawValue
+        } else if changes.contains(where: { $0.name == "unknown" }) {
             response.responses[0].errorCode = KafkaError.invalidConfig.rawValue
         } else if !request.validateOnly {
             var settings = state.settings.last ?? [:]

@@ -1,8 +1,10 @@
+import Backup
 import KafkaClient
 import Testing
 import ToolSupport
 
 @testable import MirrorVerb
+@testable import RestoreVerb
 
 /// How the settings of a copy follow those of its original.
 @Suite(.timeLimit(.minutes(1))) struct MirroredSettingsTests {
@@ -29,5 +31,47 @@ import ToolSupport
         #expect(await here.with { Set($0.settings) } == Set(steps))
         for client in [source, target] { await client.close() }
         for broker in [there, here] { await broker.stop() }
+    }
+
+    @Test(arguments: 1...4)
+    func `a change that has timed out is made later, as a whole`(timeouts: Int) async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let all = TopicChoice([])
+        var topics = MirroredTopics(from: source, to: target, all, replicationFactor: nil)
+        let old = ["cleanup.policy": "delete", "retention.bytes": "-1"]
+        let new = ["cleanup.policy": "compact", "retention.ms": "1000"]
+        await there.with { $0.settings = [old] }
+        _ = try await topics.look()
+        await there.with { $0.settings = [new] }
+        await here.with { $0.settingsTimeouts = timeouts }
+        for _ in 0..<3 {
+            #expect(try await !topics.look().partitions.isEmpty)
+            let isCopied = await here.with { $0.settings.last } == new
+            #expect(topics.lacking.isEmpty == isCopied)
+        }
+        #expect(await here.with { Set($0.settings) } == [old, new])
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
+    @Test func `a restore stops if the settings of its topic time out`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { $0.settingsTimeouts = 2 }
+        let topic = BackupManifest.Topic(
+            name: "old",
+            id: "",
+            replicationFactor: 1,
+            settings: ["retention.ms": "-1"],
+            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+        )
+        let folder = BackupFolder("unused")
+        let run = TopicRestore(topic, commits: [], as: "old", from: folder, to: client)
+        let failure = await #expect(throws: ToolFailure.self) {
+            try await run.perform(replicationFactor: nil)
+        }
+        #expect(failure?.message.hasSuffix("were not confirmed") == true)
+        await client.close()
+        await broker.stop()
     }
 }

@@ -1,6 +1,14 @@
 public import KafkaClient
 import Model
 
+/// What has become of the settings that a copy was to get.
+public struct Adoption: Sendable {
+    /// The settings that the cluster has refused, or has not confirmed.
+    public var refused: [String: String] = [:]
+    /// Whether its controllers did not answer: the change may be made or not, and can be repeated.
+    public var isInDoubt = false
+}
+
 extension ClusterClient {
     /// Settings that would change the records of a copy, or are about the brokers of one cluster.
     ///
@@ -90,15 +98,13 @@ extension ClusterClient {
     /// - Parameters:
     ///   - isWritten: whether all records are there, so that the rest may follow.
     ///   - lost: what is reset in that step, if there is one and the cluster allows it.
-    /// - Returns: the settings that the cluster has refused.
-    @discardableResult
     public func adopt(
         _ settings: [String: String],
         for topic: TopicDescription,
         isWritten: Bool = false,
         resetting lost: [String] = [],
         tell: (String) -> Void
-    ) async throws(KafkaClientError) -> [String: String] {
+    ) async throws(KafkaClientError) -> Adoption {
         var changes: [(name: String, value: String)] = []
         for (name, value) in settings.sorted(by: { $0.key < $1.key }) {
             guard Self.settingsOfOriginals.contains(name) == isWritten else { continue }
@@ -112,7 +118,7 @@ extension ClusterClient {
         let names = [topic.name]
         guard !changes.isEmpty,
             try await alter(topics: names, set: changes, reset: lost).first?.error != nil
-        else { return [:] }
+        else { return Adoption() }
         return try await alterWhatIsTaken(of: names, set: changes, reset: lost, tell: tell)
     }
 
@@ -122,28 +128,37 @@ extension ClusterClient {
         set changes: [(name: String, value: String)],
         reset lost: [String],
         tell: (String) -> Void
-    ) async throws(KafkaClientError) -> [String: String] {
+    ) async throws(KafkaClientError) -> Adoption {
         var set: [(name: String, value: String)] = []
         var refused: [String: String] = [:]
         func refuse(_ change: (name: String, value: String), _ reason: KafkaClientError) {
             tell("\(change.name)=\(change.value): \(reason)")
             refused[change.name] = change.value
         }
+        // Silence is no refusal: to go on without one change would make a mix.
+        func doubt(after reason: KafkaClientError?) -> Adoption? {
+            guard let reason, case .refused(.requestTimedOut, _) = reason else { return nil }
+            for change in changes where refused[change.name] == nil { refuse(change, reason) }
+            return Adoption(refused: refused, isInDoubt: true)
+        }
         for change in changes {
             let trial = try await alter(topics: topics, set: set + [change], validateOnly: true)
+            if let end = doubt(after: trial.first?.error) { return end }
             if let reason = trial.first?.error { refuse(change, reason) } else { set += [change] }
         }
-        guard !set.isEmpty else { return refused }
+        guard !set.isEmpty else { return Adoption(refused: refused) }
         var reset: [String] = []
         for name in lost {
             let more = reset + [name]
             let trial = try await alter(topics: topics, set: set, reset: more, validateOnly: true)
+            if let end = doubt(after: trial.first?.error) { return end }
             if trial.first?.error == nil { reset = more }
         }
         if let reason = try await alter(topics: topics, set: set, reset: reset).first?.error {
+            if let end = doubt(after: reason) { return end }
             for change in set { refuse(change, reason) }
         }
-        return refused
+        return Adoption(refused: refused)
     }
 
     /// Describes topics that were just created, once clients are told of all their leaders.

@@ -26,6 +26,8 @@ struct MirroredTopics {
     private let replicationFactor: Int16?
     /// The settings there that were dealt with, by the name and the id of the topic here.
     private var settled: [String: [String: String]] = [:]
+    /// Stands in `settled` for an unconfirmed change; it differs from every value there.
+    private static let valueInDoubt = "?"
     /// The topics that cannot be copied.
     private(set) var givenUp: Set<String> = []
     /// The topics that could not be read there or made here at the last look, and why.
@@ -207,16 +209,19 @@ struct MirroredTopics {
         let there = own.mapValues {
             ClusterClient.settings($0, forReplicationFactor: replicationFactor)
         }
+        var hasWaitedInVain = false
         for topic in topics {
             let (key, settings) = ("\(topic.name) \(topic.id)", there[topic.name] ?? [:])
             let earlier = settled[key] ?? [:]
+            // Each try waits for the controllers, and holds up the offsets of groups.
+            if hasWaitedInVain, earlier.values.contains(Self.valueInDoubt) { continue }
             let changed = settings.filter { earlier[$0.key] != $0.value }
             let lost = earlier.filter { settings[$0.key] == nil }
             let new = try await target.adopt(changed, for: topic, resetting: lost.keys.sorted()) {
                 Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
             }
             let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
-            refused[topic.name] = await missing(old.merging(new) { $1 }, in: topic.name)
+            refused[topic.name] = await missing(old.merging(new.refused) { $1 }, in: topic.name)
             for setting in ClusterClient.settingsToSetLater(among: changed) {
                 Terminal.say(
                     """
@@ -225,8 +230,10 @@ struct MirroredTopics {
                     """
                 )
             }
+            hasWaitedInVain = hasWaitedInVain || new.isInDoubt
+            var left = changed.merging(lost) { $1 }.mapValues { _ in Self.valueInDoubt }
             // The step above neither happens without new values, nor tells of a refused reset.
-            let left = try await reset(lost, of: topic.name)
+            if !new.isInDoubt { left = try await reset(lost, of: topic.name) }
             if settled[key] != settings,
                 let here = try? await target.ownConfigs(ofTopics: [topic.name])[topic.name]
             {
@@ -238,7 +245,7 @@ struct MirroredTopics {
                         + "its settings here cannot be read"
                 )
             }
-            settled[key] = settings.merging(left) { own, _ in own }
+            settled[key] = settings.merging(left) { $1 }
         }
     }
 

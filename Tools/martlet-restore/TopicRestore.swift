@@ -179,17 +179,27 @@ final class TopicRestore: Sendable {
             .filter { one in !lifted.contains { $0.name == one.key } }
         // With it, no record would be taken until the brokers that are away come back.
         let late = others.filter { $0.key == "min.insync.replicas" && Int($0.value) ?? 0 > brokers }
-        try await adopt(others.filter { late[$0.key] == nil }, isWritten: false)
+        guard try await adopt(others.filter { late[$0.key] == nil }, isWritten: false) else {
+            // The retention of the cluster might delete what the topic's own settings keep.
+            throw ToolFailure(
+                .refused,
+                "topic '\(name)' has got no records, because its settings were not confirmed",
+                advice: "When the controllers answer again, delete it and restore it again."
+            )
+        }
         return late
     }
 
-    private func adopt(_ settings: [String: String], isWritten: Bool) async throws {
-        guard let created = try await client.describe(created: [name]).first else { return }
+    /// Gives the topic settings; false if the controllers did not answer.
+    @discardableResult
+    private func adopt(_ settings: [String: String], isWritten: Bool) async throws -> Bool {
+        guard let created = try await client.describe(created: [name]).first else { return true }
         try requireOwn(created)
-        let refused = try await client.adopt(settings, for: created, isWritten: isWritten) {
+        let outcome = try await client.adopt(settings, for: created, isWritten: isWritten) {
             Terminal.say("martlet restore: '\(name)' is without \($0)")
         }
-        if !refused.isEmpty { state.withLock { $0.isWhole = false } }
+        if !outcome.refused.isEmpty { state.withLock { $0.isWhole = false } }
+        return !outcome.isInDoubt
     }
 
     /// Notes the first id that is told, and throws at any other.
