@@ -161,7 +161,8 @@ public final class BrokerDaemon: Sendable {
         // Most descriptors are for clients.
         let filesMax = min(max(64, ProcessLimits.openFilesMax() / 12), 32 << 10)
         options.dirtyFilesMax = max(64, filesMax / count)
-        options.openFilesMax = max(32, options.openFilesMax / count)
+        let readFilesMax = min(options.openFilesMax, ProcessLimits.openFilesMax() / 16)
+        options.openFilesMax = max(32, readFilesMax / count)
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }
 

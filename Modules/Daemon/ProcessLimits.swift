@@ -6,8 +6,8 @@ import Systemd
 /// It is looked at before anything else: a library that gets no thread later on hangs or traps,
 /// without a word.
 public enum ProcessLimits {
-    /// Files that a daemon needs for itself, without a single client.
-    static let openFilesMin = 64
+    /// Files that a daemon needs; of fewer, its listeners may leave too few for the log.
+    static let openFilesMin = 1024
 
     /// Threads that a daemon needs: its own, and in its two pools one for each processor, of which
     /// no more than some are ever busy.

@@ -14,8 +14,8 @@ import Testing
     }
 
     @Test func `too few files are refused with the setting's name`() throws {
-        let text = try #require(ProcessLimits.shortage(openFiles: 24, threads: 1000))
-        #expect(text.hasPrefix("it may have 24 files open and needs 64: raise LimitNOFILE="))
+        let text = try #require(ProcessLimits.shortage(openFiles: 256, threads: 1000))
+        #expect(text.hasPrefix("it may have 256 files open and needs 1024: raise LimitNOFILE="))
     }
 
     @Test func `too few threads are refused with the setting's name`() throws {

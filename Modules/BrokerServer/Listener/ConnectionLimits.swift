@@ -57,7 +57,9 @@ struct ConnectionLimits {
 
     /// The descriptors that no client gets: without one for its next file the log would fail, and
     /// without one for its session with the controllers the broker would count as offline.
-    var descriptorsKept: Int { min(descriptorLimit / 4, 1024) }
+    ///
+    /// The peer and HTTP listeners take theirs from these: up to 5/16 of all, and 1,088 at most.
+    var descriptorsKept: Int { min(descriptorLimit / 2, 4096) }
 
     /// Counts a connection, or says why it is refused.
     ///

@@ -1,3 +1,4 @@
+import InterBroker
 import KafkaProtocol
 import Model
 import NIOCore
@@ -88,23 +89,31 @@ import Testing
         #expect(limits.total == 3)
     }
 
-    @Test func `the last quarter of the descriptors is not for clients`() throws {
+    @Test func `the last half of the descriptors is not for clients`() throws {
         var limits = ConnectionLimits(totalMax: 100, perAddressMax: 100, descriptorLimit: 64)
-        #expect(limits.admit("a", descriptor: 47) == nil)
-        let admitted = limits.admit("a", descriptor: 48)
+        #expect(limits.admit("a", descriptor: 31) == nil)
+        let admitted = limits.admit("a", descriptor: 32)
         let refusal = try #require(admitted)
-        #expect(refusal == .descriptors(limit: 64, kept: 16))
+        #expect(refusal == .descriptors(limit: 64, kept: 32))
         #expect("\(refusal)".contains("may have 64 files open (LimitNOFILE= of the unit)"))
         #expect(limits.total == 1)
         limits.leave("a")
         #expect(limits.admit("a", descriptor: 12) == nil)
     }
 
-    @Test func `of many descriptors a thousand are kept`() {
+    @Test(arguments: [1024, 4096, 8192])
+    func `full listeners leave descriptors for the log`(limit: Int) {
+        let clients = ConnectionLimits(totalMax: 9, perAddressMax: 9, descriptorLimit: limit)
+        var peers = ListenerOptions()
+        peers.fit(openFiles: limit)
+        #expect(clients.descriptorsKept - peers.connectionsMax >= limit / 4)
+    }
+
+    @Test func `of many descriptors four thousand are kept`() {
         var limits = ConnectionLimits(totalMax: 9, perAddressMax: 9, descriptorLimit: 524_288)
-        #expect(limits.admit("a", descriptor: 523_263) == nil)
+        #expect(limits.admit("a", descriptor: 520_191) == nil)
         #expect(
-            limits.admit("a", descriptor: 523_264) == .descriptors(limit: 524_288, kept: 1024)
+            limits.admit("a", descriptor: 520_192) == .descriptors(limit: 524_288, kept: 4096)
         )
     }
 }

@@ -90,8 +90,8 @@ eq "and serves" "$(consume orders | wc -l)" 10000
 section "LimitNOFILE"
 refuses "24: the start fails" limit LimitNOFILE=24
 has "the journal says what is short" "$(refused)" \
-    "brokerd cannot start: it may have 24 files open and needs 64: raise LimitNOFILE="
-# Opens 80 connections, keeps them until the file $1.end exists, and writes down how many of them are
+    "brokerd cannot start: it may have 24 files open and needs 1024: raise LimitNOFILE="
+# Opens 550 connections, keeps them until the file $1.end exists, and writes down how many of them are
 # answered. Those that are refused come back, as clients do.
 cat >/tmp/crowd.pl <<'PERL'
 use strict;
@@ -107,7 +107,7 @@ sub attempt {
 }
 $SIG{PIPE} = "IGNORE";
 until (-e "$ARGV[0].end") {
-    for (1 .. 80) { attempt() if keys %open < 80 }
+    for (1 .. 550 - keys %open) { attempt() }
     open(my $out, ">", "$ARGV[0].tmp") or die;
     print $out scalar(keys %open), "\n";
     close($out);
@@ -116,7 +116,7 @@ until (-e "$ARGV[0].end") {
 }
 PERL
 sed -i 's/^wal_file_bytes:.*/wal_file_bytes: 2MiB/' /etc/martlet/brokerd.yaml
-t "64: it starts" limit LimitNOFILE=64
+t "1024: it starts" limit LimitNOFILE=1024
 wait_for 20 '[[ "$(p StatusText controllerd)" == *"1 broker online"* ]]'
 # A producer that is connected before the crowd comes, and writes through several files of the log.
 mkfifo /run/lines
@@ -130,14 +130,14 @@ ok "a producer is connected" $?
 perl /tmp/crowd.pl /tmp/crowd &
 wait_for 20 '[ -s /tmp/crowd ]'
 has "clients are refused, and the journal names the limit" "$(j -u brokerd -p warning -o cat)" \
-    "Refused the connection of client 127.0.0.1: the process may have 64 files open (LimitNOFILE="
+    "Refused the connection of client 127.0.0.1: the process may have 1024 files open (LimitNOFILE="
 before=$(delivered)
 for number in $(seq 40); do
     echo "$number ${line:0:100000}"
 done >&7
 wait_for 20 'echo hello >&7; [ "$(delivered)" -ge "$((before + 40))" ]'
 ok "who is connected is served, into new files of the log" $?
-echo "# of 80 connections $(cat /tmp/crowd) are served," \
+echo "# of 550 connections $(cat /tmp/crowd) are served," \
     "$(find "/proc/$(p MainPID brokerd)/fd" -type l | wc -l) descriptors are in use"
 wait_for 20 'j -u brokerd -o cat | grep -q "more of this kind were not logged"'
 refused=$(j -u brokerd -o cat -g 'Refused the connection')
