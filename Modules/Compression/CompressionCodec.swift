@@ -124,6 +124,8 @@ extension CompressionCodec {
         case .gzip where GzipStream.isZlib(bytes): "a zlib stream is marked as gzip"
         case .lz4 where LZ4Frame.hasLinkedBlocks(bytes): "lz4 blocks must not depend on each other"
         case .lz4 where LZ4Frame.hasOtherFrames(bytes): "an lz4 stream must be exactly one frame"
+        case .lz4 where LZ4Frame.namesDictionary(bytes): "an lz4 frame must name no dictionary"
+        case .zstd: ZstdFrame.flaw(inFramesOf: bytes)
         case .snappy where SnappyBlocks.hasBadVersion(bytes): "snappy's version must be at least 1"
         default: nil
         }

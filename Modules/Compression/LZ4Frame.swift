@@ -43,6 +43,11 @@ enum LZ4Frame {
             && input[magic.count] & independentFlag == 0
     }
 
+    /// Whether the first frame names a dictionary; Java's client refuses even an unused one.
+    static func namesDictionary(_ input: UnsafeRawBufferPointer) -> Bool {
+        input.count > magic.count && input.starts(with: magic) && input[magic.count] & 0x01 != 0
+    }
+
     /// Whether a stream begins with a frame that is to be skipped, or goes on behind its first one.
     ///
     /// - Shape: magic, flags, block size, content size (8 bytes, if flag 0x08), dictionary (4, if

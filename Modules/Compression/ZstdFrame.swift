@@ -7,6 +7,9 @@ enum ZstdFrame {
     /// From this level on the library would look back further than 8 MiB, for which it takes up to
     /// a gigabyte of memory; so it takes 130 MiB at most.
     private static let wideLevel = 20
+    private static let magic: UInt32 = 0xfd2f_b528
+    /// Those of early formats, which only some builds of the library read.
+    private static let oldMagics: Range<UInt32> = 0xfd2f_b51e..<magic
 
     static func compress(_ bytes: [UInt8], level: Int?) throws(CompressionError) -> [UInt8] {
         let room = ZSTD_compressBound(bytes.count)
@@ -36,6 +39,29 @@ enum ZstdFrame {
         }
         guard ZSTD_isError(status) == 0 else { throw .failed(.zstd) }
         return result
+    }
+
+    /// Why some client cannot read one of the frames; nil if their headers show no reason.
+    ///
+    /// The library ignores the window of a frame that fits its output at once. Java's client has a
+    /// smaller output, and fails.
+    ///
+    /// - Shape: magic (4 bytes), flags, and without flag 0x20 the window: its logarithm less 10 in
+    ///   the upper five bits, and eighths more in the others.
+    static func flaw(inFramesOf input: UnsafeRawBufferPointer) -> String? {
+        var rest = input
+        while rest.count > 5 {
+            let magic = UInt32(littleEndian: rest.loadUnaligned(as: UInt32.self))
+            if oldMagics.contains(magic) { return "a zstd frame has a format from before 0.8" }
+            if magic == Self.magic, rest[4] & 0x20 == 0, Int32(rest[5]) > (windowLogMax - 10) << 3 {
+                return "a zstd window must not be larger than 128 MiB"
+            }
+            let size = ZSTD_findFrameCompressedSize(rest.baseAddress, rest.count)
+            // Damage is told by the decompression.
+            guard (1...rest.count).contains(size) else { return nil }
+            rest = UnsafeRawBufferPointer(rebasing: rest[size...])
+        }
+        return nil
     }
 
     static func decompress(

@@ -129,6 +129,25 @@ private func bytes(hex: String) -> [UInt8] {
         }
     }
 
+    /// Each holds the letter A: with a window of 128 MiB, of 144 MiB, and in the format of 0.7.
+    @Test(arguments: [
+        ("28b52ffd80880100000009000041", false), ("28b52ffd80890100000009000041", true),
+        ("27b52ffd000040000141c00000", true),
+    ])
+    func `a zstd frame that not all clients read is found`(hex: String, isFlawed: Bool) throws {
+        for before in [[], try CompressionCodec.zstd.compress(text)] {
+            let packed = before + bytes(hex: hex)
+            let flaw = packed.withUnsafeBytes { CompressionCodec.zstd.flaw(inFramingOf: $0) }
+            #expect((flaw != nil) == isFlawed)
+        }
+    }
+
+    @Test func `an lz4 frame that names a dictionary is found`() {
+        let packed = bytes(hex: "04224d18614001000000d0010000804100000000")
+        let flaw = packed.withUnsafeBytes { CompressionCodec.lz4.flaw(inFramingOf: $0) }
+        #expect(flaw == "an lz4 frame must name no dictionary")
+    }
+
     @Test func `a snappy block that claims gigabytes is refused before memory is taken`() {
         let bomb: [UInt8] = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0]
         #expect(throws: CompressionError.damaged(.snappy)) {
