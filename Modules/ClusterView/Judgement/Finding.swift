@@ -26,6 +26,7 @@ public struct Finding: Encodable, Equatable, Sendable {
             + uncheckedRights(report)
         return worst + disks(report) + troubles(report) + behind(report) + transactions(report)
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
+            + crowdedRacks(report)
     }
 
     /// Says which brokers only seem to be away, so that nobody gives their data up.
