@@ -52,4 +52,10 @@ import Testing
         #expect(!warns(report("aabc", on: [1, 2, 3], leaving: [4])))
         #expect(!warns(report("aabc", on: [1, 2, 9])))
     }
+
+    @Test(arguments: [("aabbcc", "1,3,5"), ("aaab", "1,2,4"), ("aaaa", "1,2,3")])
+    func `more copies are advised in different racks`(racks: String, target: String) {
+        let advice = Finding.all(report(racks, on: [1])).last?.advice
+        #expect(advice == "martlet cluster reassign t --to \(target)")
+    }
 }

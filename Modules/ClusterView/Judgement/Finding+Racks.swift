@@ -55,4 +55,11 @@ extension Finding {
         return room >= places.count
             && places.contains { rack in places.count { $0 == rack } > spare }
     }
+
+    /// The numbers of brokers: first one of each rack, then the others.
+    static func spreadOverRacks(_ brokers: [BrokerDescription]) -> [Int32] {
+        var seen: Set<String?> = []
+        let first: [Int32] = brokers.filter { seen.insert($0.rack).inserted }.map(\.id)
+        return first + brokers.map(\.id).filter { !first.contains($0) }
+    }
 }

@@ -393,9 +393,9 @@ public struct Finding: Encodable, Equatable, Sendable {
 
     /// Topics that the next failure stops, or takes.
     private static func thin(_ report: ClusterReport) -> [Finding] {
-        let brokers = report.cluster.brokers
+        let takers = report.cluster.brokers
             .filter { !report.leavingBrokers.contains($0.id) && $0.condition?.isFull != true }
-            .prefix(ClusterReport.usualCopies).map(\.id)
+        let brokers = spreadOverRacks(takers).prefix(ClusterReport.usualCopies).sorted()
         let areEnough = brokers.count == ClusterReport.usualCopies
         let first = areEnough ? "" : "When three brokers stay and have room: "
         let target = areEnough ? Words.list(brokers) : "BROKERS"
