@@ -32,10 +32,20 @@ struct BrokerCapacity {
 }
 
 extension ClusterController {
-    /// Notes what a broker says of its disks; a decommission may have waited for that, or for room.
+    /// Whether all brokers that could get copies have told of their disks.
+    ///
+    /// After a start of this leader or of a broker, that takes until the next heartbeat.
+    var knowsFullBrokers: Bool {
+        let metadata = store.metadata
+        return metadata.onlineBrokers.allSatisfy {
+            metadata.isLeaving($0.id) || leaderState?.diskReporters[$0.id] == $0.session
+        }
+    }
+
+    /// Notes what a broker says of its disks; moves may have waited for that, or for room.
     func noteDisks(of broker: BrokerID, in session: SessionID, areFull: Bool) {
         let isFirst = leaderState?.diskReporters.updateValue(session, forKey: broker) != session
-        if isFirst, !store.metadata.leavingBrokers.isEmpty { leaderState?.needsPlan = true }
+        if isFirst { leaderState?.needsPlan = true }
         if areFull {
             leaderState?.fullBrokers.insert(broker)
         } else if leaderState?.fullBrokers.remove(broker) != nil {

@@ -133,10 +133,7 @@ extension ClusterController {
         // Brokers that are removed stay in the list for ever, and a plan takes a while.
         guard metadata.brokers.contains(where: { metadata.isLeaving($0.id) }) else { return }
         let room = Self.copyMovesMax - metadata.advancingReassignmentCount
-        guard room > 0, !leaderState.isEmptyingBrokers else { return }
-        // After a start of this leader or of a broker, it is not known yet whose disks are full.
-        let takers = metadata.onlineBrokers.filter { !metadata.isLeaving($0.id) }
-        guard takers.allSatisfy({ leaderState.diskReporters[$0.id] == $0.session }) else { return }
+        guard room > 0, !leaderState.isEmptyingBrokers, knowsFullBrokers else { return }
         var balancer = metadata.balancer(replicasMax: configuration.partitionsPerBrokerMax)
         let full = leaderState.fullBrokers.sorted()
         let moves = balancer.evacuate(atMost: room, avoiding: full).moves

@@ -72,12 +72,13 @@ extension ClusterController {
     ///
     /// A tenth of each broker's capacity is left free, so that new topics can still be created.
     func addCopies() {
-        guard let leaderState, !leaderState.isAddingCopies else { return }
+        guard let leaderState, !leaderState.isAddingCopies, knowsFullBrokers else { return }
         let metadata = store.metadata
         let limit = configuration.partitionsPerBrokerMax
         let missing = metadata.missingCopies(
             atMost: Self.copyMovesMax,
-            replicasMax: limit - limit / 10
+            replicasMax: limit - limit / 10,
+            avoiding: leaderState.fullBrokers.sorted()
         )
         if let topic = missing.topicWithoutRoom, !leaderState.hasLoggedNoRoom {
             self.leaderState?.hasLoggedNoRoom = true

@@ -47,7 +47,13 @@ extension ClusterMetadata {
     ///
     /// - Parameter limit: how many partitions may be moving at the same time, including others.
     /// - Parameter replicasMax: how many replicas a broker may hold afterwards.
-    public func missingCopies(atMost limit: Int, replicasMax: Int = .max) -> MissingCopies {
+    /// - Parameter full: brokers that get nothing, since their disks are full. New copies get their
+    ///   votes together, so one that cannot be filled would hold up the other.
+    public func missingCopies(
+        atMost limit: Int,
+        replicasMax: Int = .max,
+        avoiding full: [BrokerID] = []
+    ) -> MissingCopies {
         var missing = MissingCopies()
         let room = limit - advancingReassignmentCount
         guard room > 0, addsCopies else { return missing }
@@ -56,16 +62,22 @@ extension ClusterMetadata {
                 && topic.partitions.contains { $0.desired.count < Self.automaticReplicasMax }
         }
         guard !growing.isEmpty else { return missing }
-        var assigner = PartitionAssigner(loads().filter(\.isOnline))
+        var online = loads().filter(\.isOnline)
+        // Like one that leaves, a full broker keeps its copies and gets no more.
+        for place in online.indices where full.contains(online[place].broker) {
+            online[place].isLeaving = true
+        }
+        let takers = online.filter { !$0.isLeaving }.map(\.broker)
+        var assigner = PartitionAssigner(online)
         for topic in growing.filter(\.name.isInternal) + growing.filter({ !$0.name.isInternal }) {
             assigner.replicasMax = topic.name.isInternal ? .max : replicasMax
             for info in topic.partitions where missing.moves.count < room {
                 guard mayGrow(info) else { continue }
-                let brokers = assigner.extend(
-                    info.replicas.map(\.broker),
-                    to: Self.automaticReplicasMax
-                )
-                if let brokers {
+                let held = info.replicas.map(\.broker)
+                let others = takers.count { !held.contains($0) }
+                // To wait for a disk is no lack of capacity.
+                guard held.count + others >= Self.automaticReplicasMax else { continue }
+                if let brokers = assigner.extend(held, to: Self.automaticReplicasMax) {
                     missing.moves.append(PartitionReassignment(group: info.group, brokers: brokers))
                 } else if missing.topicWithoutRoom == nil {
                     missing.topicWithoutRoom = topic.name

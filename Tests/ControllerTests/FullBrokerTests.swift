@@ -73,4 +73,23 @@ import Testing
         #expect(world.metadata.reassignmentCount == 0)
         try await world.settle { world.metadata.replicaCount(on: 2) == 2 }
     }
+
+    @Test func `automatic copies wait until the third broker says that it has room`() async throws {
+        let world = await World()
+        try await world.registerAll(2)
+        _ = try await world.createTopic("orders", partitions: 1, replicas: 1)
+        let change = TopicConfigChange(
+            topicID: world.metadata.topics[0].topicID,
+            configs: TopicConfigs([ConfigEntry("martlet.replication.factor", "auto")])
+        )
+        _ = try await world.log.propose(.setTopicConfigs(change))
+        await world.beat()
+        try await world.register(3)
+        await world.controller.addCopies()
+        try await reportFull(3, to: world)
+        await world.controller.addCopies()
+        await world.finishTasks()
+        #expect(world.metadata.reassignmentCount == 0)
+        try await world.settle { world.metadata.reassignmentCount == 1 }
+    }
 }

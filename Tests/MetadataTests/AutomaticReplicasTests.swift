@@ -113,4 +113,13 @@ import Testing
         try cluster.lose(1)
         #expect(cluster.metadata.missingCopies(atMost: 9).moves.isEmpty)
     }
+
+    @Test func `a full broker keeps its copy, and gets no new one`() throws {
+        var cluster = Cluster.withBrokers(4)
+        try create("a", 1, in: &cluster)
+        let moves = cluster.metadata.missingCopies(atMost: 9, avoiding: [1, 2]).moves
+        #expect(moves.first?.brokers?.sorted() == [1, 3, 4])
+        let waiting = cluster.metadata.missingCopies(atMost: 9, avoiding: [2, 3])
+        #expect(waiting.moves.isEmpty && waiting.topicWithoutRoom == nil)
+    }
 }

@@ -409,7 +409,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                 + ShellWord.topic(topic.name, with: "--to \(target)")
             let wait = """
                 Wait: it gets more by itself, and martlet cluster status shows the moves. If none \
-                begin, look for brokers that are away, leaving or at partitions_per_broker_max.
+                begin, look for brokers that are away, full, leaving or at \
+                partitions_per_broker_max.
                 """
             return Finding(
                 what: "Topic \(topic.name) has only "
