@@ -20,6 +20,7 @@ final class BaseWriter {
     private let cluster: ClusterID
     private let files: any FileStore
     private let segmentBytesMax: UInt64
+    private let stepBytesMax: UInt64
     private let context: SegmentContext
     let directory: String
     private let start: LogPoint
@@ -49,6 +50,7 @@ final class BaseWriter {
         self.cluster = cluster
         files = writer.files
         segmentBytesMax = UInt64(writer.options.segmentBytesMax)
+        stepBytesMax = UInt64(writer.options.segmentStepBytesMax)
         directory = LogBase.directory(index, in: group, ending)
         start = LogBase.origin(identity, firstOffset)
         end = start
@@ -114,8 +116,12 @@ final class BaseWriter {
     /// Writes what was taken.
     func flush() throws(DiskError) {
         guard let first = run.first?.row.index else { return }
-        if let room = try? files.room(of: group), room.percentFree < Self.percentFreeMin {
-            throw .outOfRoom(directory)
+        if let room = try? files.room(of: group) {
+            guard room.percentFree >= Self.percentFreeMin else { throw .outOfRoom(directory) }
+            // Files reserve space ahead. On a small disk, one such step could take all the rest.
+            let kept = UInt64(Double(room.bytesTotal) * Self.percentFreeMin / 100)
+            let spare = room.bytesFree - min(kept, room.bytesFree)
+            if room.bytesTotal > 0 { context.stepBytesMax = min(stepBytesMax, spare / 4) }
         }
         if segments.last.map({ $0.logBytes >= segmentBytesMax }) ?? true {
             try sealLast()

@@ -406,7 +406,7 @@ final class Segment {
 final class SegmentContext {
     let files: any FileStore
     let stepBytesMin: UInt64
-    let stepBytesMax: UInt64
+    var stepBytesMax: UInt64
     var header: SegmentHeader
     let batches: PartsBuilder
     let rows = Scratch()

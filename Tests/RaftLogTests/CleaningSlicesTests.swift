@@ -46,4 +46,19 @@ import Testing
             #expect(try harness.readRecords() == CleaningTests.cleaned(all))
         }
     }
+
+    @Test func `no slice reserves the room that is kept for others`() throws {
+        let harness = try CleaningTests.fill()
+        let log = try #require(harness.groups[1001])
+        // Enough for what is left of the records, but not for a whole step of both files.
+        harness.files.setCapacity((harness.files.usedBytes + 6_000) * 100 / 95)
+        let done = Box<Result<CleaningReport?, RaftLogError>>()
+        harness.directory.clean(1001, upTo: log.lastIndex, by: Dense()) { done.set($0) }
+        while harness.writer.runOne() || harness.reader.runOne() {
+            let room = try harness.files.room(of: Harness.root)
+            #expect(room.percentFree >= BaseWriter.percentFreeMin)
+        }
+        harness.run()
+        #expect(try done.value?.get() != nil)
+    }
 }
