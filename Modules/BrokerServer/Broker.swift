@@ -81,6 +81,8 @@ public final class Broker {
     private var listenerGaps = ListenerGaps()
     /// Keeps the history of this broker; only on the first shard, once it is started.
     var recorder: ActivityRecorder?
+    /// Only used on the first shard.
+    var leaderPoll = LeaderPoll()
     /// Limits the log lines about refused requests.
     var clientLines = LineBudget<ApiKey>()
 
@@ -235,6 +237,7 @@ public final class Broker {
         if ticks % 10 == 0, shard.hearsControllers, producerIDs.controllersAreOlder == false {
             producerIDs.keep(atLeast: options.spareProducerIDs, at: now)
         }
+        if ticks % 10 == 0, others.number == 0 { pollLeaders() }
         markers.tick(at: now)
         verifications.tick()
         shareOffsets.tick()

@@ -66,6 +66,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
     case verifyTransactions = 1031
     /// Append a broker's own records to a partition that another broker leads.
     case writeRecords = 1032
+    /// Ask a broker which partitions it leads.
+    case listLeaders = 1033
     /// Ask partitions how far share groups have come, or have them change that.
     case shareOffsets = 1050
 
@@ -105,6 +107,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
         case .describeChanges: "DescribeChanges"
         case .verifyTransactions: "VerifyTransactions"
         case .writeRecords: "WriteRecords"
+        case .listLeaders: "ListLeaders"
         }
     }
 
@@ -124,7 +127,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
             .stopPartitionRaftGroup, .registerBroker, .allocateProducerIDs, .raftStream,
             .addController, .removeController, .describeControllers, .controlledShutdown,
             .updateFeatures, .recoverReplica, .recoverPartition, .releaseBroker,
-            .balanceCluster, .describeChanges:
+            .balanceCluster, .describeChanges, .listLeaders:
             64 << 10
         }
     }
@@ -175,7 +178,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
             .alterAccessRules, .alterUsers, .describeChanges:
             sender == .broker && receiver == .controller
         case .raftStream: sender == receiver
-        case .shareOffsets, .writeTransactionMarkers, .verifyTransactions, .writeRecords:
+        case .shareOffsets, .writeTransactionMarkers, .verifyTransactions, .writeRecords,
+            .listLeaders:
             sender == .broker && receiver == .broker
         }
     }

@@ -109,6 +109,30 @@ extension ClusterTests {
             }
         }
 
+        @Test func `without controllers, brokers without a copy learn of new leaders`()
+            async throws
+        {
+            var shape = ClusterShape()
+            shape.brokers = 4
+            try await TestCluster.run("polled", shape) { cluster in
+                // Each broker leads some, and each partition has no copy on one broker.
+                try await cluster.create("orders", partitions: 8)
+                _ = try await cluster.partitionsInSync("orders")
+                func untilNamed(by servers: [Int], _ leaders: Set<Int>) async throws {
+                    for server in servers.map(cluster.broker) {
+                        try await eventually("\(leaders) lead", every: .milliseconds(200)) {
+                            let topics = try await cluster.metadata("orders", from: server).topics
+                            let named = topics.flatMap(\.partitions).map { Int($0.leader) }
+                            return Set(named) == leaders
+                        }
+                    }
+                }
+                try await untilNamed(by: [1, 2, 3], [1, 2, 3, 4])
+                for server in cluster.controllers + [cluster.broker(4)] { server.send(SIGKILL) }
+                try await untilNamed(by: [1, 2, 3], [1, 2, 3])
+            }
+        }
+
         @Test func `a broker without metadata lets the others lead`() async throws {
             try await TestCluster.run("unaware") { cluster in
                 try await cluster.create("orders", partitions: 6)

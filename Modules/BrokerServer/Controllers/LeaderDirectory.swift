@@ -19,7 +19,7 @@ struct LeaderDirectory {
     /// cannot know. A replica that has followed nobody for long may itself be cut off: then the
     /// report counts, unless it says that this broker leads.
     func leader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
-        let reported = metadata.leader(of: group)
+        let reported = reportedLeader(of: group)
         let others = reported?.node.broker == brokerID ? nil : reported
         let partition = shard.table.partition(of: group)
         let summary = partition == nil ? elsewhere[group] : nil
@@ -31,6 +31,15 @@ struct LeaderDirectory {
         // A leader that nobody confirmed yet may lead a term that nobody joins.
         guard own.leader != .none, !own.isLeader || own.isConfirmed else { return others }
         return (own.leader, own.term)
+    }
+
+    /// The leader that the controllers have named, or a newer one that `LeaderPoll` has found.
+    private func reportedLeader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
+        let reported = metadata.leader(of: group)
+        guard !metadata.polled.isEmpty, let info = metadata.partition(of: group),
+            let polled = metadata.polled.leader(of: info), polled.term > reported?.term ?? 0
+        else { return reported }
+        return (polled.node, polled.term)
     }
 
     /// The other brokers with a replica of a group: most of them reach its leader.

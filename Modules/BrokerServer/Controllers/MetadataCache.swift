@@ -30,6 +30,8 @@ final class MetadataCache {
     var heard: Set<BrokerID> = []
     /// The same, as the other shards have said.
     var heardElsewhere: Set<BrokerID> = []
+    /// What other brokers say that they lead; empty while the controllers tell that.
+    var polled = PolledLeaders()
 
     private struct Wait {
         let condition: () -> Bool
@@ -191,7 +193,7 @@ extension MetadataCache {
 
     /// The brokers that are online, in order of ids.
     var onlineBrokers: [BrokerInfo] {
-        cluster.brokers.filter { $0.isOnline || isHeardByReplicas($0.id) }
+        cluster.brokers.filter { $0.isOnline || isHeardLeading($0.id) }
     }
 
     /// How many copies a topic gets whose creator names no number.
@@ -204,11 +206,11 @@ extension MetadataCache {
 
     /// Whether anybody hears a broker.
     func isOnline(_ broker: BrokerID) -> Bool {
-        isHeardByControllers(broker) || isHeardByReplicas(broker)
+        isHeardByControllers(broker) || isHeardLeading(broker)
     }
 
-    private func isHeardByReplicas(_ broker: BrokerID) -> Bool {
-        heard.contains(broker) || heardElsewhere.contains(broker)
+    private func isHeardLeading(_ broker: BrokerID) -> Bool {
+        heard.contains(broker) || heardElsewhere.contains(broker) || polled.leads(broker)
     }
 
     /// A broker, if it is known.
@@ -260,7 +262,7 @@ extension MetadataCache {
     /// Whether a replica lies in a directory that its broker has now, and the broker is online.
     func isAt(_ replica: ReplicaInfo) -> Bool {
         guard let broker = brokers[replica.broker] else { return false }
-        return (broker.isOnline || isHeardByReplicas(broker.id)) && broker.has(replica.directoryID)
+        return (broker.isOnline || isHeardLeading(broker.id)) && broker.has(replica.directoryID)
     }
 
     /// The replica that is to lead a group when nothing speaks against it.

@@ -34,5 +34,6 @@ public func requestConfigs(
             VerifyTransactionsHandler(broker: broker)
         ),
         RequestConfig(.writeRecords, .interBroker, WriteRecordsHandler(broker: broker)),
+        RequestConfig(.listLeaders, .interBroker, ListLeadersHandler(broker: broker)),
     ]
 }
