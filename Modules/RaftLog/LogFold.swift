@@ -31,6 +31,8 @@ struct FoldedGroup: Sendable {
     private(set) var changes: [WALEntry] = []
     /// Whether entries that the checkpoint knew were cut.
     var isCut = false
+    /// Whether the entry at that cut came behind missing frames, which may have cut more.
+    private(set) var mayHideCut = false
     /// Whether a vote or entries may be missing of which no later frame tells.
     fileprivate(set) var isUncertain = false
     /// Whether this start has found a reason to suspect it: then no record is that of a salvage.
@@ -248,6 +250,7 @@ extension FoldedGroup {
             isCut = true
             entries = []
         }
+        if isUncertain, isCut, row.index == trusted + 1 { mayHideCut = true }
         while let last = entries.last, last.row.index >= row.index { entries.removeLast() }
         if let last = entries.last?.row, !last.isKnown, last.nextOffset < row.baseOffset {
             // The last of a run of lost entries has all their offsets, and it was just cut.

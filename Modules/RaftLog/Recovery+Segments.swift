@@ -65,22 +65,39 @@ extension Recovery {
         return store
     }
 
-    /// Lets a suspect copy end before a segment that a cut in lost frames has written anew.
+    /// Stops believing a segment that a cut in lost frames has written anew.
     ///
     /// Its files hold another leader's entries, which do not fit the terms that are known here. No
-    /// sync has made them durable: after a salvage, a loss of power would change its records.
-    func dropReplaced(of folded: inout FoldedGroup, _ path: String) throws(RaftLogError) {
+    /// sync has made them durable: a loss of power would change its records. They are written again
+    /// if they lead to the entries of later frames. Otherwise the copy is suspect and ends before.
+    func doubtReplaced(of folded: inout FoldedGroup, _ path: String) throws(RaftLogError) {
         let state = folded.state
-        guard state.lacksOnlyFrames else { return }
+        // An entry behind the lost frames looks like the cut itself, and raises no suspicion.
+        guard state.lacksOnlyFrames || (state.suspicion == nil && folded.mayHideCut) else { return }
         let search = try SegmentSearch(path, state.identity.group, files)
         let certain = max(folded.checkpointCommit, state.start.index)
         for first in state.segments where certain < first && first <= folded.trusted {
             guard let row = search.row(at: first, first, path),
                 row.term != state.terms.term(at: first)
             else { continue }
-            folded.state.end = try place(before: first, after: state.start, state, path)
+            // If the cut was further back, the new header does not fit the segment before it.
+            let last = state.segments.last { $0 < first }
+                .flatMap { search.row(at: first - 1, $0, path) }
+            let before =
+                if let last, last.index > state.start.index {
+                    LogPoint(after: last)
+                } else { try place(before: first, after: state.start, state, path) }
+            (folded.trusted, folded.isCut) = (first - 1, true)
+            if let next = folded.entries.first?.row, let run = search.run(after: before, to: next) {
+                return folded.entries.insert(contentsOf: run, at: 0)
+            }
+            let reason = "entries from \(first) on were replaced in a damaged frame"
+            guard state.identity.group != .metadata else {
+                throw .damaged(path: path, reason: reason)
+            }
+            folded.state.suspicion = state.suspicion ?? reason
             folded.state.terms.cut(from: first)
-            (folded.trusted, folded.entries, folded.isCut) = (first - 1, [], true)
+            (folded.state.end, folded.entries) = (before, [])
             return
         }
     }

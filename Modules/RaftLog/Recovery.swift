@@ -304,12 +304,12 @@ struct Recovery {
         dismissOldFailures(of: folded, path)
         do {
             var folded = folded
-            try dropReplaced(of: &folded, path)
+            try doubtReplaced(of: &folded, path)
             let store = try believed(folded, path)
             store.referredSegments = Set(folded.entries.lazy.compactMap(\.segment))
             if folded.state.hasBase { try loadBase(of: folded, into: store) }
             try checkReferences(&folded.entries, in: path)
-            if folded.entries.contains(where: { !$0.isWhole }) {
+            if folded.entries.contains(where: { !$0.isWhole || $0.found != nil }) {
                 let search = try SegmentSearch(path, folded.state.identity.group, files)
                 search.complete(&folded.entries, after: store.state.end)
                 try keepFound(folded.entries, of: store, wal)

@@ -71,9 +71,26 @@ struct SegmentSearch {
         _ entries: [WALEntry],
         _ range: Range<Int>
     ) -> [WALEntry]? {
+        if range.upperBound < entries.count {
+            return run(after: start, to: entries[range.upperBound].row)
+        }
+        let last = entries[range.upperBound - 1].row
+        guard let (found, end) = run(after: start, count: range.count) else { return nil }
+        return end == LogPoint(after: last) ? found : nil
+    }
+
+    /// Finds all entries between a place and a later entry; nil unless they connect the two.
+    func run(after start: LogPoint, to next: EntryRow) -> [WALEntry]? {
+        guard next.index > start.index else { return nil }
+        let count = Int(next.index.rawValue - start.index.rawValue) - 1
+        guard let (found, end) = run(after: start, count: count) else { return nil }
+        return end.isFollowed(by: next) ? found : nil
+    }
+
+    private func run(after start: LogPoint, count: Int) -> ([WALEntry], LogPoint)? {
         var found: [WALEntry] = []
         var before = start
-        for _ in range {
+        for _ in 0..<count {
             let next = entry(at: before.index + 1) { before.isFollowed(by: $0) }
             guard let next else { return nil }
             var entry = WALEntry(row: next.row, file: 0, position: 0)
@@ -81,13 +98,7 @@ struct SegmentSearch {
             found.append(entry)
             before = LogPoint(after: next.row)
         }
-        let isJoined =
-            if range.upperBound < entries.count {
-                before.isFollowed(by: entries[range.upperBound].row)
-            } else {
-                before == LogPoint(after: entries[range.upperBound - 1].row)
-            }
-        return isJoined ? found : nil
+        return (found, before)
     }
 
     /// The newest whole entry at an index that is the right one.

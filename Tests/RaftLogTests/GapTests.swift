@@ -214,6 +214,11 @@ private struct Gap: CustomStringConvertible {
             try require(log.lastIndex >= known?.value ?? 0, "whole frames count")
         } else {
             try require(log.end == old.end, "it has all entries")
+            var index = max(log.firstIndex, old.firstIndex)
+            while index <= log.lastIndex {
+                try require(log.term(at: index) == old.term(at: index), "it knows its terms")
+                index += 1
+            }
             try require(
                 log.hardState.term == old.hardState.term
                     && log.hardState.vote == old.hardState.vote,
