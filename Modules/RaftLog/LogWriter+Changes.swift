@@ -264,6 +264,7 @@ extension LogWriter {
     func removeDeleted(_ store: GroupStore) throws(DiskError) {
         let identity = store.state.identity
         dying[identity.group] = nil
+        formerGroups.insert(identity.group)
         waiting.remove(store)
         store.dropPending()
         segments.forget(directory: store.directory)

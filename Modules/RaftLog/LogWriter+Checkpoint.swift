@@ -14,8 +14,12 @@ extension LogWriter.FramedPart {
     /// What replaces a log leaves its files to the next checkpoint. And an only copy goes on after
     /// frames were lost: so frames alone must not say that it has got other voters. Nor must they
     /// alone say that it has become the only one: it would wait for ever to be replaced.
-    var needsCheckpoint: Bool {
+    ///
+    /// A new copy has the folder of a former one. If the frames between them were lost, its files
+    /// would be taken for the former copy's, and be deleted.
+    func needsCheckpoint(_ formerGroups: Set<RaftGroupID>) -> Bool {
         records.contains { record in
+            if case .created = record { return formerGroups.contains(store.identity.group) }
             guard case .configuration(let members, _) = record else { return record.replacesLog }
             if store.state.suspicion != nil { return true }
             let node = store.identity.node
@@ -95,6 +99,7 @@ extension LogWriter {
         }
         checkpointSequence += 1
         (referencedBytes, owesCheckpoint) = (0, false)
+        formerGroups = Set(tombstones.map(\.group))
         let isLast = closing != nil && backlog.isEmpty && queue.withLock { $0.items.isEmpty }
         // Whatever may still come goes into the next file. So the next start finds no place where a
         // bad sector could hide a frame.

@@ -35,7 +35,7 @@ extension LogWriter {
             }
         }
         if !frame.isEmpty, try !write(to: file) { return false }
-        for part in framed where part.needsCheckpoint { owesCheckpoint = true }
+        for part in framed where part.needsCheckpoint(formerGroups) { owesCheckpoint = true }
         referencedBytes += references.bytes
         try applyFrame()
         frame.reset()

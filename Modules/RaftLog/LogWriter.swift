@@ -157,6 +157,8 @@ final class LogWriter: @unchecked Sendable {
     var dying: [RaftGroupID: GroupStore] = [:]
     /// Deleted groups whose directory is not gone yet.
     var tombstones: [GroupIdentity] = []
+    /// Deleted groups that the last checkpoint or a frame behind it still names.
+    var formerGroups: Set<RaftGroupID> = []
     var checkpointSequence: UInt64
     var isCheckpointing = false
     /// Whether a change since the last checkpoint began needs the next one soon.

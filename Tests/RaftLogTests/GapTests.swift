@@ -11,7 +11,7 @@ import Testing
     @Test func `lost frames cost no more than they must`() throws {
         let count: UInt64 = TestSize.pick(quick: 15, usual: 200, all: 1_500)
         // These have shown rare mistakes.
-        let rare: [UInt64] = [13, 44, 80, 150, 161, 558, 610, 906, 1_490]
+        let rare: [UInt64] = [13, 44, 80, 150, 161, 558, 610, 906, 1_490, 2_449]
         for seed in Set(0..<count).union(rare).sorted() {
             let history = try GapHistory(seed: seed)
             let before = try history.harness.groups.mapValues {
