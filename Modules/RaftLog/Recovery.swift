@@ -281,8 +281,11 @@ struct Recovery {
             } else if fold.mayLackGroups {
                 // The record of this group may have been in a damaged frame: so the directory is
                 // renamed and kept.
+                var kept = "lost-\(name)"
+                // That of an earlier copy may still be there.
+                while names.contains(kept) { kept += "-\(frame)" }
                 try reading { () throws(DiskError) in
-                    try files.rename(path, to: "\(partitions)/lost-\(name)")
+                    try files.rename(path, to: "\(partitions)/\(kept)")
                 }
             } else {
                 throw .missingHardState(path: path)

@@ -41,4 +41,14 @@ import Testing
         #expect(log.identity == first.groups[1001]?.identity && !log.isSuspect)
         #expect(try harness.readAll(log).count == 1 && log.nextOffset == 2)
     }
+
+    @Test func `its folder is kept beside one that was lost before`() throws {
+        var harness = try Harness()
+        _ = try harness.create(1002, isAlone: true)
+        for incarnation: UInt32 in 1...2 {
+            harness = try lose(harness) { try fill(harness, incarnation: incarnation) }
+        }
+        let names = try harness.files.list("\(Harness.root)/partitions")
+        #expect(names.count { $0.hasPrefix("lost-") } == 2)
+    }
 }
