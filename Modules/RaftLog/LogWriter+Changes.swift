@@ -16,6 +16,7 @@ extension LogWriter {
                 return true
             }
             guard isNew else { return refuse(&item, .groupExists(group)) }
+            newGroupLooks = newGroupLooks ?? 0
             var records: [WALRecord] = [.created(store.state.identity)]
             // A replica that joins knows no members until the leader's entries name them.
             if join { records.append(.configuration(ConfState(), at: 0)) }

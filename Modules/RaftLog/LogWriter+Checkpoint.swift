@@ -43,6 +43,18 @@ extension LogWriter {
         flushAhead(turns: nil)
     }
 
+    /// About five minutes: groups often come in crowds, and one checkpoint serves them all.
+    static let newGroupLooksMax = 300
+
+    /// Asks for a checkpoint some time after a group was created; called about once a second.
+    ///
+    /// Until then the loss of two frames costs the whole copy, and a quiet log needs none for days.
+    func makeGroupsKnown() {
+        guard let looks = newGroupLooks else { return }
+        newGroupLooks = looks + 1
+        if looks >= Self.newGroupLooksMax { owesCheckpoint = true }
+    }
+
     /// Writes one group after the other to its segments, so that hardly any is left for the writer.
     ///
     /// - Parameter turns: after so many pieces it is enough, though writers may go on and on,
@@ -99,6 +111,7 @@ extension LogWriter {
         }
         checkpointSequence += 1
         (referencedBytes, owesCheckpoint) = (0, false)
+        newGroupLooks = living.count < stores.count ? 0 : nil
         formerGroups = Set(tombstones.map(\.group))
         let isLast = closing != nil && backlog.isEmpty && queue.withLock { $0.items.isEmpty }
         // Whatever may still come goes into the next file. So the next start finds no place where a

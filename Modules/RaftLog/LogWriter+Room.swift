@@ -32,6 +32,7 @@ extension LogWriter {
         // Deletions and the like come from elsewhere than what is settled at a tick.
         if hasSeal { try keepSeal() } else { settle() }
         makeFileKnown()
+        makeGroupsKnown()
         if owesCheckpoint, closing == nil { beginCheckpoint() }
         tellRoomForRecords()
         let reused = segments.reused

@@ -159,6 +159,8 @@ final class LogWriter: @unchecked Sendable {
     var tombstones: [GroupIdentity] = []
     /// Deleted groups that the last checkpoint or a frame behind it still names.
     var formerGroups: Set<RaftGroupID> = []
+    /// For how many looks only frames have known of a new group; nil if there is none.
+    var newGroupLooks: Int?
     var checkpointSequence: UInt64
     var isCheckpointing = false
     /// Whether a change since the last checkpoint began needs the next one soon.

@@ -42,6 +42,21 @@ import Testing
         #expect(try harness.readAll(log).count == 1 && log.nextOffset == 2)
     }
 
+    @Test func `a first copy is safe, too, after some minutes and one checkpoint`() throws {
+        let first = try Harness()
+        _ = try first.create(1002, isAlone: true)
+        let sequence = first.directory.writer.checkpointSequence
+        let harness = try lose(first) {
+            try fill(first, incarnation: 1)
+            for _ in 0..<3 * LogWriter.newGroupLooksMax {
+                first.directory.tryAgain()
+                first.run()
+            }
+        }
+        #expect(first.directory.writer.checkpointSequence == sequence + 1)
+        #expect(harness.groups[1001]?.nextOffset == 1)
+    }
+
     @Test func `its folder is kept beside one that was lost before`() throws {
         var harness = try Harness()
         _ = try harness.create(1002, isAlone: true)
