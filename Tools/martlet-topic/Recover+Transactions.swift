@@ -35,8 +35,8 @@ extension Recover {
     static let forgottenTransactions = """
         Coordinators may forget their latest transactions. Stop the transactional producers \
         first: their next commit may take in records that were never committed, or have no effect.
-        Before they start again, end what stays open with martlet txn abort. A producer that is \
-        "fenced" at each start needs a new transactional.id.
+        Before they start again, end what stays open with martlet txn abort. A commit that was \
+        under way is repeated, and may take in later records even of a stopped producer.
         """
 
     /// Names all partitions with an open transaction: a coordinator may have forgotten any of them.

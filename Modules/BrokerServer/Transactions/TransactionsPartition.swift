@@ -78,6 +78,7 @@ final class TransactionsPartition {
     private var parked: [String: Deque<Job>] = [:]
     private var parkedCount = 0
     private var lateEnds = LateEnds()
+    private var renewed = RenewedProducers()
     /// When each open transaction times out.
     private var deadlines: [String: NIODeadline] = [:]
     /// The partitions that have not committed the end of their transaction yet, by id.
@@ -136,6 +137,7 @@ extension TransactionsPartition: CoordinatorPartition {
         unreadableRecords += TransactionRecordCodec.read(batch) {
             let id = $0.transactionalID
             room.replace(store[id], by: $0.metadata, of: id)
+            renewed.note(id, from: store[id], to: $0.metadata)
             store[id] = $0.metadata
         }
     }
@@ -164,6 +166,7 @@ extension TransactionsPartition: CoordinatorPartition {
         guard phase != .active(leadership.term) else { return }
         unload(to: .loading)
         phase = .active(leadership.term)
+        renewed = RenewedProducers(in: leadership.term)
         let now = surroundings.clock().uptime
         nextTimeoutCheck = now + settings.timeoutCheckInterval
         nextExpirationCheck = now + settings.expirationCheckInterval
@@ -184,6 +187,7 @@ extension TransactionsPartition: CoordinatorPartition {
         changing = [:]
         deadlines = [:]
         lateEnds = LateEnds()
+        renewed = RenewedProducers()
         (pendingMarkers, markersDue) = ([:], [:])
         let dropped = parked
         (parked, parkedCount) = ([:], 0)
@@ -236,7 +240,7 @@ extension TransactionsPartition {
             return job.refuse(.policyViolation)
         }
         let now = surroundings.clock().unixMilliseconds
-        switch TransactionRules.step(current, job.request, freshID: freshID, now: now) {
+        switch renewed.step(current, job.request, of: job.id, freshID: freshID, now: now) {
         case .answer(let answer): proveLeadership(for: job, answer)
         case .needsProducerID: fetchProducerID(for: job)
         case .write(let next, let answer):
