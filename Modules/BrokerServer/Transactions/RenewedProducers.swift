@@ -34,7 +34,8 @@ struct RenewedProducers {
             !renewed.contains(id)
         else { return step }
         guard let freshID else { return .needsProducerID }
-        next.producer = ProducerIdentity(id: freshID, epoch: 0)
+        // Flink takes epoch 0 for an unused id, and there it stops aborting its old transactions.
+        next.producer = ProducerIdentity(id: freshID, epoch: 1)
         return .write(next, TransactionAnswer(producer: next.producer))
     }
 

@@ -9,7 +9,7 @@ import Testing
     private static let recovery: Term = 220_000_000
     private let driver = TransactionsPartitionDriver()
     private let old = ProducerIdentity(id: 100, epoch: 0)
-    private let fresh = ProducerIdentity(id: 101, epoch: 0)
+    private let fresh = ProducerIdentity(id: 101, epoch: 1)
 
     init() {
         driver.log.lead(term: 1)
@@ -25,7 +25,14 @@ import Testing
     @Test func `only the first start gets a new producer id`() {
         driver.log.lead(term: Self.recovery)
         #expect(driver.initialize().value?.producer == fresh)
-        #expect(driver.initialize().value?.producer == ProducerIdentity(id: 101, epoch: 1))
+        #expect(driver.initialize().value?.producer == ProducerIdentity(id: 101, epoch: 2))
+    }
+
+    @Test func `only an unused transactional id gets epoch 0`() {
+        driver.log.lead(term: Self.recovery)
+        let start = TransactionRequest.initialize(timeoutMilliseconds: 1, expected: nil)
+        #expect(driver.perform(start).value?.producer.epoch == 1)
+        #expect(driver.perform(start, of: "unused").value?.producer.epoch == 0)
     }
 
     @Test func `a running producer keeps its id until a start, also under the next leader`() {
@@ -69,6 +76,6 @@ import Testing
         (driver.clock.nextProducerID, driver.log.refuses) = (200, true)
         #expect(driver.initialize().value?.error == .coordinatorNotAvailable)
         driver.log.refuses = false
-        #expect(driver.initialize().value?.producer == ProducerIdentity(id: 201, epoch: 0))
+        #expect(driver.initialize().value?.producer == ProducerIdentity(id: 201, epoch: 1))
     }
 }
