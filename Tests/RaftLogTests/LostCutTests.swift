@@ -7,14 +7,21 @@ import Testing
 
 /// Lost frames have cut entries of the checkpoint, and written one of its segments anew.
 @Suite struct LostCutTests {
+    private var options: RaftLogOptions {
+        var options = Harness.options
+        options.walFileBytes = 128 << 10
+        return options
+    }
+
     /// The checkpoint has the terms 1, 1 in one segment, and 2, 2, 2 in the next.
     ///
     /// - Parameters:
-    ///   - cuts: where the leaders from term 3 on write one entry each, in the lost frames.
+    ///   - cuts: where later leaders write one entry each, in the lost frames.
     ///   - isHidden: whether the last lost frame is another group's, so that none tells of the cut.
-    private func lose(cuts: [LogIndex], isHidden: Bool) throws -> Harness {
-        var options = Harness.options
-        options.walFileBytes = 128 << 10
+    ///   - known: where a leader writes one before them, in a frame that stays whole.
+    private func lose(cuts: [LogIndex], isHidden: Bool, after known: LogIndex? = nil) throws
+        -> MemoryFiles
+    {
         let first = try Harness(options: options)
         let (log, other) = (try first.create(1001), try first.create(1002, isAlone: true))
         let three = (0..<3).map { makeBatch(seed: $0) }
@@ -24,6 +31,7 @@ import Testing
         writer.beginCheckpoint()
         first.run()
         writer.isCheckpointing = true
+        if let known { try first.append(log, term: 3, from: known, [makeBatch()]) }
         let start = writer.position
         for index in cuts {
             let term = log.hardState.term + 1
@@ -35,14 +43,19 @@ import Testing
         first.files.restart(after: .nothing)
         let file = try first.files.open(try #require(writer.current).file.path, .write)
         try file.writeZeros(from: start, to: end)
-        _ = try Harness(first.files, options: options)
-        first.files.restart(after: .everythingUnsynced)
-        return try Harness(first.files, options: options)
+        return first.files
+    }
+
+    /// Starts twice, with a loss of power in between.
+    private func start(_ files: MemoryFiles) throws -> Harness {
+        _ = try Harness(files, options: options)
+        files.restart(after: .everythingUnsynced)
+        return try Harness(files, options: options)
     }
 
     @Test(arguments: [true, false])
     func `the new entries count if later frames go on from them`(isHidden: Bool) throws {
-        let harness = try lose(cuts: [3], isHidden: isHidden)
+        let harness = try start(lose(cuts: [3], isHidden: isHidden))
         let log = try #require(harness.groups[1001])
         #expect(isHidden ? !log.isSuspect : log.canBeSalvaged)
         try #require(log.lastIndex == 5)
@@ -50,9 +63,17 @@ import Testing
         #expect(try harness.readAll(log).map(\.term) == [1, 1, 3, 3, 3])
     }
 
+    @Test func `an entry in the place of a known cut does not hide the lost one`() throws {
+        let harness = try start(lose(cuts: [3], isHidden: true, after: 4))
+        let log = try #require(harness.groups[1001])
+        try #require(!log.isSuspect)
+        #expect(try log.term(at: 3) == 4)
+        #expect(try harness.readAll(log).map(\.term) == [1, 1, 4, 4, 4])
+    }
+
     @Test(arguments: [true, false])
     func `they are not joined to entries that were replaced, too`(isHidden: Bool) throws {
-        let log = try #require(try lose(cuts: [2, 3, 3], isHidden: isHidden).groups[1001])
+        let log = try #require(try start(lose(cuts: [2, 3, 3], isHidden: isHidden)).groups[1001])
         #expect(log.canBeSalvaged && log.lastIndex == 2)
     }
 }
