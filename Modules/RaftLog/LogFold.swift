@@ -250,7 +250,7 @@ extension FoldedGroup {
             isCut = true
             entries = []
         }
-        if isUncertain, isCut, row.index == trusted + 1 { mayHideCut = true }
+        if isUncertain || isTorn, isCut, row.index == trusted + 1 { mayHideCut = true }
         while let last = entries.last, last.row.index >= row.index { entries.removeLast() }
         if let last = entries.last?.row, !last.isKnown, last.nextOffset < row.baseOffset {
             // The last of a run of lost entries has all their offsets, and it was just cut.

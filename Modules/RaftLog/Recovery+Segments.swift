@@ -77,9 +77,7 @@ extension Recovery {
         let search = try SegmentSearch(path, state.identity.group, files)
         let certain = max(folded.checkpointCommit, state.start.index)
         for first in state.segments where certain < first && first <= folded.trusted {
-            guard let row = search.row(at: first, first, path),
-                row.term != state.terms.term(at: first)
-            else { continue }
+            guard try mayBeReplaced(first, of: folded, search, path) else { continue }
             // If the cut was further back, the new header does not fit the segment before it.
             let last = state.segments.last { $0 < first }
                 .flatMap { search.row(at: first - 1, $0, path) }
@@ -100,6 +98,25 @@ extension Recovery {
             (folded.state.end, folded.entries) = (before, [])
             return
         }
+    }
+
+    /// Whether a segment's files may no longer be those that the checkpoint knew.
+    private func mayBeReplaced(
+        _ first: LogIndex,
+        of folded: FoldedGroup,
+        _ search: SegmentSearch,
+        _ path: String
+    ) throws(RaftLogError) -> Bool {
+        let state = folded.state
+        if let row = search.row(at: first, first, path), row.term != state.terms.term(at: first) {
+            return true
+        }
+        // Files are emptied before they are written anew, also by a start: a crash leaves them so.
+        guard folded.mayHideCut, try files.has(.directory, at: path) else { return false }
+        // An entry with the known term proves all entries before it.
+        let next = state.segments.first { first < $0 && $0 <= folded.trusted }
+        let last = (next ?? folded.trusted + 1) - 1
+        return search.row(at: last, first, path)?.term != state.terms.term(at: last)
     }
 
     /// The segments that began after the last checkpoint before a group's directory went missing.
