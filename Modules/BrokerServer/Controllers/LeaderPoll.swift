@@ -2,28 +2,36 @@ import InterBrokerProtocol
 import Metadata
 import Model
 
-/// Says when a broker asks the other brokers what they lead: while no controller tells it.
+/// Says which brokers this one asks what they lead: those of which no controller tells it.
 ///
 /// Partitions elect leaders without controllers. A broker without a copy would not hear of that,
 /// and would send its clients to the former leader.
 struct LeaderPoll {
-    /// A shorter time without a leading controller is a usual election.
+    /// A shorter time without news is a usual election or restart.
     static let looksBefore = 3
-    /// A controller that is back needs a moment to hear from all leaders.
+    /// A controller needs a moment to hear of all leaders when the connection is back.
     static let looksAfter = 5
 
     /// The brokers whose answers are awaited.
     var asked: Set<BrokerID> = []
-    private var looksAlone = 0
-    private var looksLeft = 0
+    private var looksUnreported: [BrokerID: Int] = [:]
+    private var looksLeft: [BrokerID: Int] = [:]
 
-    var isRunning: Bool { looksLeft > 0 }
+    /// The brokers to ask now, in order of ids.
+    var targets: [BrokerID] { looksLeft.keys.sorted() }
 
-    /// Notes how the controllers are found; called every ten ticks.
-    mutating func look(isAlone: Bool) {
-        looksAlone = isAlone ? looksAlone + 1 : 0
-        let isNeeded = looksAlone >= (isRunning ? 1 : Self.looksBefore)
-        looksLeft = isNeeded ? Self.looksAfter : max(0, looksLeft - 1)
+    /// Notes of which brokers the controllers tell nothing; called every ten ticks.
+    mutating func look(unreported: Set<BrokerID>) {
+        looksUnreported = looksUnreported.filter { unreported.contains($0.key) }
+        var next = looksLeft.compactMapValues { $0 > 1 ? $0 - 1 : nil }
+        for broker in unreported {
+            let looks = looksUnreported[broker, default: 0] + 1
+            looksUnreported[broker] = looks
+            if looks >= Self.looksBefore || looksLeft[broker] != nil {
+                next[broker] = Self.looksAfter
+            }
+        }
+        looksLeft = next
     }
 }
 
@@ -40,6 +48,13 @@ struct PolledLeaders: Sendable {
         let own = leaders.filter { $0.node.broker == broker }.map { ($0.group, $0) }
         lists[broker] = (answer.digest, Dictionary(own) { first, _ in first })
         return true
+    }
+
+    /// Forgets what all other brokers have said; false if nothing has changed.
+    mutating func keepOnly(_ brokers: [BrokerID]) -> Bool {
+        let count = lists.count
+        lists = lists.filter { brokers.contains($0.key) }
+        return lists.count < count
     }
 
     func digest(of broker: BrokerID) -> String? { lists[broker]?.digest }
@@ -60,25 +75,32 @@ struct PolledLeaders: Sendable {
 extension Broker {
     /// Asks the other brokers if that is due; only on the first shard.
     func pollLeaders() {
-        let standing = controllers?.standing
-        leaderPoll.look(isAlone: standing == .leaderless || standing == .unreachable)
-        guard leaderPoll.isRunning else {
-            if !metadata.polled.isEmpty { publish(PolledLeaders()) }
-            return
-        }
-        for other in brokersOfOtherPartitions() where leaderPoll.asked.insert(other).inserted {
+        leaderPoll.look(unreported: unreportedBrokers())
+        let targets = leaderPoll.targets
+        var kept = metadata.polled
+        if kept.keepOnly(targets) { publish(kept) }
+        for other in targets where leaderPoll.asked.insert(other).inserted {
             let request = ListLeadersRequest(digest: metadata.polled.digest(of: other))
             call(other, request) { [weak self] answer in
                 guard let self else { return }
                 leaderPoll.asked.remove(other)
+                guard leaderPoll.targets.contains(other) else { return }
                 var polled = metadata.polled
-                if leaderPoll.isRunning, polled.take(answer, of: other) { publish(polled) }
+                if polled.take(answer, of: other) { publish(polled) }
             }
         }
     }
 
+    /// The brokers that could begin to lead a partition without this one hearing of it.
+    private func unreportedBrokers() -> Set<BrokerID> {
+        let standing = controllers?.standing
+        if standing == .leaderless || standing == .unreachable { return brokersOfOtherPartitions() }
+        let offline = metadata.cluster.brokers.filter { !$0.isOnline }.map(\.id)
+        return offline.isEmpty ? [] : brokersOfOtherPartitions().intersection(offline)
+    }
+
     /// The brokers of those partitions that have no copy here.
-    private func brokersOfOtherPartitions() -> [BrokerID] {
+    private func brokersOfOtherPartitions() -> Set<BrokerID> {
         var found: Set<BrokerID> = []
         for topic in metadata.topics {
             for info in topic.partitions
@@ -86,7 +108,7 @@ extension Broker {
                 for replica in info.replicas { found.insert(replica.broker) }
             }
         }
-        return found.sorted()
+        return found
     }
 
     private func publish(_ polled: PolledLeaders) {

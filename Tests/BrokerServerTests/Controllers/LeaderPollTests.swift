@@ -9,10 +9,11 @@ import Testing
     @Test func `it begins after a while without controllers, and ends a while after`() {
         var poll = LeaderPoll()
         let running = "xx.xxx...x......".map { look in
-            poll.look(isAlone: look == "x")
-            return poll.isRunning ? "r" : "."
+            poll.look(unreported: look == "x" ? [2, 3] : [3])
+            return poll.targets.contains(2) ? "r" : "."
         }
         #expect(running.joined() == ".....rrrrrrrrr..")
+        #expect(poll.targets == [3])
     }
 
     @Test func `a list travels only when it changes, and counts only for its sender`() {
