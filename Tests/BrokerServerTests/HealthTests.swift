@@ -69,6 +69,24 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a broker that is cut off with the controller names the others, and closes`()
+        async throws
+    {
+        let broker = try await started([1, 2, 3])
+        for id: BrokerID in [2, 3] { try await silence(id, broker) }
+        let client = try await broker.client()
+        var request = MetadataRequest()
+        request.topics = [.init()]
+        request.topics?[0].name = "orders"
+        var counts: [Int?] = []
+        for _ in 0...KafkaRequest.vainSearchesMax {
+            let answer = try? await client.call(.metadata, 12, request, MetadataResponse.self)
+            counts.append(answer?.brokers.count)
+        }
+        #expect(counts == [1, 1, 1, 3, 3, 3, 3, 3, nil])
+        try await broker.stop()
+    }
+
     @Test func `all well`() async throws {
         let broker = try await started([1])
         // A new leader is named once it has committed something.

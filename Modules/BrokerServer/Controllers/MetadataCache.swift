@@ -196,6 +196,12 @@ extension MetadataCache {
         cluster.brokers.filter { $0.isOnline || isHeardLeading($0.id) }
     }
 
+    /// Whether half of the brokers or more are offline, and enough to elect leaders of their own.
+    var missesHalfOfBrokers: Bool {
+        let offline = brokers.keys.count { !isOnline($0) }
+        return offline >= 2 && 2 * offline >= brokers.count
+    }
+
     /// How many copies a topic gets whose creator names no number.
     var automaticReplicas: Int { cluster.automaticReplicas }
 

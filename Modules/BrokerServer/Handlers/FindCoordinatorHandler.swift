@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Metadata
 import Model
 import NIOCore
 
@@ -66,7 +67,9 @@ enum FindCoordinatorHandler {
         }
         broker.metadata.wait(
             for: areFound,
-            atMost: request.connection.searches.coordinatorWait,
+            atMost: request.connection.searches.coordinatorWait(
+                isLed: broker.controllers?.standing == .led
+            ),
             then: {
                 let isMissing = !areFound()
                 request.connection.searches.lacksCoordinator = isMissing

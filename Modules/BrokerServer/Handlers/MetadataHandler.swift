@@ -190,7 +190,11 @@ enum MetadataHandler {
     ) {
         var response = MetadataResponse()
         let brokers = request.brokers(of: broker)
-        response.brokers = brokers.reachable.map { info, address in
+        response.topics = topics(broker, brokers, request, body, errors)
+        let lacksLeader = response.topics.contains { $0.partitions.contains { $0.leaderId < 0 } }
+        if lacksLeader, request.endsVainSearch() { return }
+        let listed = request.needsOfflineBrokers ? brokers.all : brokers.reachable
+        response.brokers = listed.map { info, address in
             var answer = MetadataResponse.MetadataResponseBroker()
             answer.nodeId = info.id.rawValue
             answer.host = address.host
@@ -200,9 +204,6 @@ enum MetadataHandler {
         }
         response.clusterId = broker.clusterID?.description
         response.controllerId = brokers.controllerID(seenBy: broker)?.rawValue ?? -1
-        response.topics = topics(broker, brokers, request, body, errors)
-        let lacksLeader = response.topics.contains { $0.partitions.contains { $0.leaderId < 0 } }
-        if lacksLeader, request.endsVainSearch() { return }
         let access = request.access
         if body.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = AuthorizedOperations.cluster(access)
@@ -316,26 +317,6 @@ enum MetadataHandler {
             .map(\.rawValue)
         answer.offlineReplicas = brokers.filter { !reachable.canReach($0) }.map(\.rawValue)
         return answer
-    }
-}
-
-extension KafkaRequest {
-    /// librdkafka asks about twice a second.
-    static let vainSearchesMax = 8
-
-    /// Counts an answer that would lack a leader; true if the connection was closed instead.
-    ///
-    /// A broker that hears no controller leader may be cut off, and then never learns who has taken
-    /// over. librdkafka asks no other one while its connection is open. A connection that is used
-    /// for anything else stays.
-    func endsVainSearch() -> Bool {
-        guard part == nil, let controllers = connection.broker.controllers,
-            controllers.standing != .led
-        else { return false }
-        connection.searches.vainCount += 1
-        guard connection.searches.vainCount > Self.vainSearchesMax else { return false }
-        close(.noCluster)
-        return true
     }
 }
 

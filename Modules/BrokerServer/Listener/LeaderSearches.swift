@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Metadata
 import NIOCore
 
 /// What a connection remembers of its client's searches for leaders and coordinators.
@@ -20,9 +21,44 @@ struct LeaderSearches {
     /// The wait saves a client's tries during an election. But answers leave in order, so it also
     /// holds up the fetches of healthy partitions. A reader therefore waits in vain only once.
     ///
-    /// If it stops reading while searches count as vain, it waits again. Otherwise a second without
+    /// If it stops reading while no controller leads, it waits again. Otherwise a second without
     /// a controller leader would be enough to close its connection.
-    var coordinatorWait: TimeAmount {
-        hasFetched && lacksCoordinator && vainCount < 2 ? .zero : .seconds(3)
+    func coordinatorWait(isLed: Bool) -> TimeAmount {
+        hasFetched && lacksCoordinator && (isLed || vainCount < 2) ? .zero : .seconds(3)
+    }
+}
+
+extension KafkaRequest {
+    /// librdkafka asks about twice a second.
+    static let vainSearchesMax = 8
+
+    /// Counts an answer that would lack a leader; true if the connection was closed instead.
+    ///
+    /// A broker that is cut off never learns who has taken over. librdkafka asks no other one while
+    /// its connection is open. A connection that is used for anything else stays.
+    func endsVainSearch() -> Bool {
+        guard part == nil, let controllers = connection.broker.controllers,
+            controllers.standing != .led || mayBeOnSmallerSide
+        else { return false }
+        connection.searches.vainCount += 1
+        guard connection.searches.vainCount > Self.vainSearchesMax else { return false }
+        close(.noCluster)
+        return true
+    }
+
+    /// Whether the client is about to be sent away, and must know where else it can ask.
+    ///
+    /// Clients forget the brokers that an answer leaves out. A request for all topics is not told
+    /// of them: monitors count the brokers in its answer.
+    var needsOfflineBrokers: Bool {
+        connection.searches.vainCount >= Self.vainSearchesMax / 2 && !isOfAllTopics
+            && mayBeOnSmallerSide
+    }
+
+    /// Whether the brokers that seem to be offline may be running without this one.
+    ///
+    /// False for Martlet's own tools: they are to report what this broker knows.
+    private var mayBeOnSmallerSide: Bool {
+        connection.softwareName != "martlet" && connection.broker.metadata.missesHalfOfBrokers
     }
 }

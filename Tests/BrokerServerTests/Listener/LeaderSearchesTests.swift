@@ -10,9 +10,9 @@ import Testing
         var searches = LeaderSearches()
         searches.note(api)
         searches.note(.findCoordinator)
-        #expect(searches.coordinatorWait > .zero)
+        #expect(searches.coordinatorWait(isLed: false) > .zero)
         searches.lacksCoordinator = true
-        #expect((searches.coordinatorWait == .zero) == (api == .fetch))
+        #expect((searches.coordinatorWait(isLed: false) == .zero) == (api == .fetch))
     }
 
     @Test func `a reader that only searches does not use up its vain searches at once`() {
@@ -20,9 +20,10 @@ import Testing
         searches.note(.fetch)
         searches.lacksCoordinator = true
         searches.vainCount = 2
+        #expect(searches.coordinatorWait(isLed: true) == .zero)
         searches.note(.findCoordinator)
-        #expect(searches.coordinatorWait > .zero)
+        #expect(searches.coordinatorWait(isLed: false) > .zero)
         searches.note(.fetch)
-        #expect(searches.coordinatorWait == .zero)
+        #expect(searches.coordinatorWait(isLed: false) == .zero)
     }
 }
