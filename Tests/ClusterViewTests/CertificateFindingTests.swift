@@ -11,6 +11,8 @@ import Testing
         #expect(said == ["Broker 2 is reached, but TLS with it fails: expired.", "1 away"])
         let cutOff = Finding.correcting(away, by: [2: .cutOff]).map(\.what)
         #expect(cutOff == ["1 away", "Broker 2 runs, but is cut off from the cluster."])
+        let back = Finding.correcting(away, by: [2: .cutOff], isLed: false).map(\.what)
+        #expect(back == ["1 away", "Broker 2 runs, but counts as away."])
     }
 
     @Test func `a certificate that ends with its authority needs a new authority`() {

@@ -57,7 +57,8 @@ struct Doctor: ToolCommand {
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
             let signs = await client.signsOfLife(of: addresses)
-            return (report, Finding.correcting(all, by: signs))
+            let isLed = (try? report.controllers.get()) != nil
+            return (report, Finding.correcting(all, by: signs, isLed: isLed))
         }
         var findings = found
         if findings.contains(where: { $0.problem != nil }) {

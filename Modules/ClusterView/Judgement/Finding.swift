@@ -32,12 +32,24 @@ public struct Finding: Encodable, Equatable, Sendable {
     /// Says which brokers only seem to be away, so that nobody gives their data up.
     ///
     /// Failures of TLS come first: they may be the cause of all other findings.
-    public static func correcting(_ all: [Finding], by signs: [Int32: SignOfLife]) -> [Finding] {
+    ///
+    /// - Parameter isLed: whether a controller leads. If not, nobody notes that a broker is back.
+    public static func correcting(
+        _ all: [Finding],
+        by signs: [Int32: SignOfLife],
+        isLed: Bool = true
+    ) -> [Finding] {
         var (first, rest) = ([Finding](), all)
         for (broker, sign) in signs.sorted(by: { $0.key < $1.key }) {
             guard let place = rest.firstIndex(where: { $0.problem == .brokerAway(broker) })
             else { continue }
             switch sign {
+            case .cutOff where !isLed:
+                rest[place].what = "Broker \(broker) runs, but counts as away."
+                rest[place].advice = """
+                    If it has just come back, this ends when a controller leads. Otherwise look at \
+                    the network to it. Do not replace it, and do not recover its partitions.
+                    """
             case .cutOff:
                 rest[place].what = "Broker \(broker) runs, but is cut off from the cluster."
                 rest[place].advice = """
