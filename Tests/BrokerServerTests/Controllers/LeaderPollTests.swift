@@ -1,4 +1,6 @@
+import InterBroker
 import InterBrokerProtocol
+import Metadata
 import Model
 import Testing
 
@@ -6,6 +8,43 @@ import Testing
 
 /// How brokers learn of leaders from each other.
 @Suite struct LeaderPollTests {
+    /// Brokers that answer at once.
+    private final class Brokers: BrokerAccess {
+        var leaders: [LeaderReport] = []
+        var asked: Set<Int32> = []
+
+        func ask<Request: InterBrokerRequest>(
+            _ request: Request,
+            of broker: InterBrokerTarget,
+            completion: @escaping (Request.Response?) -> Void
+        ) {
+            asked.insert(broker.id)
+            completion(ListLeadersResponse(digest: "", leaders: leaders) as? Request.Response)
+        }
+    }
+
+    @Test func `a leader is found that the controllers do not hear, and is forgotten again`() throws
+    {
+        let others = Brokers()
+        let manual = try ManualBroker(brokers: others)
+        defer { manual.close() }
+        let broker = manual.broker
+        for id: Int32 in [2, 3, 4] { broker.played.register(id) }
+        broker.played.place("far", on: [2, 3, 4])
+        let info = try #require(broker.metadata.partition("far", 0))
+        let node = try #require(info.replicas.first { $0.broker == 3 }).node
+        others.leaders = [LeaderReport(group: info.group, term: 7, node: node)]
+        let epoch = try #require(broker.metadata.broker(3)).registrationEpoch
+        broker.played.commit(.brokerOffline(BrokerRun(broker: 3, registrationEpoch: epoch)))
+        for _ in 0..<LeaderPoll.looksBefore { broker.pollLeaders() }
+        #expect(others.asked == [3])
+        #expect(broker.leaders.leader(of: "far", 0) == node && broker.metadata.isOnline(3))
+
+        broker.played.register(3)
+        for _ in 0..<LeaderPoll.looksAfter { broker.pollLeaders() }
+        #expect(broker.metadata.polled.isEmpty)
+    }
+
     @Test func `it begins after a while without controllers, and ends a while after`() {
         var poll = LeaderPoll()
         let running = "xx.xxx...x......".map { look in
