@@ -29,6 +29,8 @@ public enum MoveObstacle: Error, Equatable, Sendable, CustomStringConvertible {
     case noBrokerWithRoom
     /// The copies would be in fewer racks: the brokers of the other racks are offline or full.
     case fewerRacks
+    /// The partition would stop with one rack: the brokers that prevent that are offline or full.
+    case crowdedRack
     /// Without a majority of its copies a partition cannot change them.
     case noQuorum
 
@@ -41,6 +43,8 @@ public enum MoveObstacle: Error, Equatable, Sendable, CustomStringConvertible {
             "every other broker is offline, has a full disk or holds as many partitions as it may"
         case .fewerRacks:
             "its copies would be in fewer racks: no broker in another rack is online and has room"
+        case .crowdedRack:
+            "too many copies would share a rack: a broker in another rack is offline or has no room"
         case .noQuorum:
             "too few of its copies are online: start the brokers that have them"
         }
@@ -93,7 +97,21 @@ extension ReplicaBalancer {
             steps.append(Step(partition: partition, from: site, to: target))
             held = held.map { $0 == site ? target : $0 }
         }
+        // Nothing would spread the copies again later, so they wait for the better place.
+        if isCrowded(held), !isCrowded(places[partition].sites) { throw .crowdedRack }
         return steps
+    }
+
+    /// Whether one rack has more replicas than a partition can lose, and need not have.
+    ///
+    /// All brokers that stay count as places, also those that are offline or full now.
+    private func isCrowded(_ held: [Int]) -> Bool {
+        let spare = (held.count - 1) / 2
+        guard held.contains(where: { rackMates(of: $0, among: held, besides: $0) >= spare }) else {
+            return false
+        }
+        let room: Int = rackSizes.reduce(0) { $0 + min($1, spare) }
+        return room >= held.count
     }
 
     /// The broker that gets a replica: in the rack with the fewest others, then the emptiest one.
@@ -112,7 +130,7 @@ extension ReplicaBalancer {
         }
         guard let best else { throw .noBrokerWithRoom }
         let after = held.map { $0 == site ? best.site : $0 }
-        guard racks(of: after) >= min(racks(of: held), rackCount) else { throw .fewerRacks }
+        guard racks(of: after) >= min(racks(of: held), rackSizes.count) else { throw .fewerRacks }
         return best.site
     }
 

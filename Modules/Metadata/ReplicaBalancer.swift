@@ -99,8 +99,8 @@ public struct ReplicaBalancer: Sendable {
     /// The partitions that get other brokers, in the order of the plan.
     private(set) var moved: [Int] = []
     private let replicasMax: Int
-    /// In how many racks the brokers are that stay.
-    private(set) var rackCount = 0
+    /// How many brokers stay in each rack in which any do.
+    private(set) var rackSizes: [Int] = []
 
     /// Begins with the present state.
     ///
@@ -114,7 +114,9 @@ public struct ReplicaBalancer: Sendable {
             if !racks.contains(broker.rack) { racks.append(broker.rack) }
             sites.append(Site(broker: broker, rack: racks.firstIndex(of: broker.rack) ?? 0))
         }
-        rackCount = self.racks(of: sites.indices.filter { !sites[$0].broker.isLeaving })
+        var sizes = [Int](repeating: 0, count: racks.count)
+        for site in sites where !site.broker.isLeaving { sizes[site.rack] += 1 }
+        rackSizes = sizes.filter { $0 > 0 }
         var topics: [TopicID] = []
         for partition in partitions {
             let held = partition.brokers.compactMap { site(of: $0) }

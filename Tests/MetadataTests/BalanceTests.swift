@@ -145,6 +145,42 @@ private struct DrawnCluster {
         #expect(copiesInA(afterMoving: [1, 2, 4, 6, 7]) == 2)
     }
 
+    @Test func `a copy waits for the broker that keeps one rack from getting the majority`() {
+        var brokers = ["a", "a", "b", "b", "c", "a", "b", "a"].enumerated().map { number, rack in
+            ReplicaBalancer.Broker(id: BrokerID(Int32(number) + 1), rack: rack)
+        }
+        func plan(_ ids: [BrokerID] = [1, 2, 3, 4, 5], full: [BrokerID] = []) -> BalancePlan {
+            let one = ReplicaBalancer.Partition(group: 1001, topic: TopicID(uuid(1)), brokers: ids)
+            var balancer = ReplicaBalancer(brokers, [one])
+            return balancer.evacuate(avoiding: full)
+        }
+        brokers[3].isLeaving = true
+        #expect(plan().moves.first?.brokers == [1, 2, 3, 7, 5])
+        #expect(plan(full: [7]).blocked.first?.obstacle == .crowdedRack)
+        brokers[6].isOnline = false
+        #expect(plan().blocked.first?.obstacle == .crowdedRack)
+        #expect(plan([1, 2, 6, 4, 5]).moves.count == 1, "it gets no worse")
+        brokers[6].isLeaving = true
+        #expect(plan().moves.first?.brokers == [1, 2, 3, 6, 5], "no better place stays")
+    }
+
+    @Test(arguments: 1...200)
+    func `racks hold up no decommission while all brokers are online and have room`(seed: Int) {
+        var brokers = DrawnCluster(seed: seed, racks: 3 + seed % 2).brokers
+        let leaving = 1 + seed % 3
+        for place in 0..<leaving { brokers[place].isLeaving = true }
+        var random = Drawn(state: UInt64(seed))
+        let partitions = (0..<brokers.count - leaving).map { number in
+            ReplicaBalancer.Partition(
+                group: RaftGroupID(1001 + UInt64(number)),
+                topic: TopicID(uuid(1)),
+                brokers: brokers.shuffled(using: &random)[...number].map(\.id)
+            )
+        }
+        var balancer = ReplicaBalancer(brokers, partitions)
+        #expect(balancer.evacuate().blocked.isEmpty)
+    }
+
     @Test func `leaders are spread without moving data`() {
         let brokers = (1...3).map { ReplicaBalancer.Broker(id: BrokerID($0)) }
         let partitions = (0..<65).map {
