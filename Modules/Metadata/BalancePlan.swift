@@ -269,8 +269,7 @@ extension ClusterMetadata {
         let going = brokers.filter(\.isLeaving).map(\.id)
         let partitions = topics.flatMap { topic in
             topic.partitions.map { info in
-                // A move to a broker that leaves needs another target: it may be dead or full.
-                let isStranded = info.adding.contains { going.contains($0.broker) }
+                let isStranded = needsOtherTarget(info, without: going)
                 // A move that is planned now and ordered later would take new copies away again.
                 // A partition on a broker that leaves gets none.
                 let isGrowing =
@@ -286,5 +285,14 @@ extension ClusterMetadata {
             }
         }
         return ReplicaBalancer(brokers, partitions, replicasMax: replicasMax)
+    }
+
+    /// Whether a partition moves, and might wait for ever for one of the brokers that leave.
+    private func needsOtherTarget(_ info: PartitionInfo, without going: [BrokerID]) -> Bool {
+        guard info.reassignment != nil else { return false }
+        // A broker that is to get a copy may be dead or full.
+        if info.adding.contains(where: { going.contains($0.broker) }) { return true }
+        return !hasTargetMajority(info)
+            && info.desired.contains { going.contains($0.broker) && !isAt($0) }
     }
 }

@@ -106,8 +106,14 @@ extension ClusterMetadata {
         reassignments.map(\.info).count { info in
             let replacesOnlyCopy = info.brokers.count == 1 && !info.adding.isEmpty
             return !replacesOnlyCopy && info.adding.allSatisfy { isAt($0) && !isLeaving($0.broker) }
-                && info.canHaveLeader { isAt($0) }
+                && info.canHaveLeader { isAt($0) } && hasTargetMajority(info)
         }
+    }
+
+    /// Whether a majority of the brokers in a move's target is online; until then it cannot end.
+    func hasTargetMajority(_ info: PartitionInfo) -> Bool {
+        let target = info.desired
+        return target.count { broker($0.broker)?.isOnline == true } > target.count / 2
     }
 
     /// Remembers that the data of these replicas have to be deleted.

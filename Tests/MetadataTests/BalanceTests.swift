@@ -286,6 +286,25 @@ private struct DrawnCluster {
         try move(&cluster)
     }
 
+    @Test(arguments: [[4], [1, 4], [3, 4], [1, 3, 4]] as [[BrokerID]])
+    func `a move that cannot end without a dead broker gets another target when that leaves`(
+        target: [BrokerID]
+    ) throws {
+        var cluster = Cluster.withBrokers(4)
+        try cluster.createTopic("t", 1, [[1, 2, 4]])
+        let group = cluster.metadata.topics[0].partitions[0].group
+        cluster.apply(.reassignPartition(PartitionReassignment(group: group, brokers: target)))
+        cluster.apply(.decommissionBroker(4))
+        var balancer = cluster.metadata.balancer()
+        #expect(balancer.evacuate() == BalancePlan(), "the move can end first")
+        try cluster.lose(4)
+        let canEnd = target.count == 3
+        #expect(cluster.metadata.advancingReassignmentCount == (canEnd ? 1 : 0))
+        balancer = cluster.metadata.balancer()
+        let next: [BrokerID] = balancer.evacuate().moves.first?.brokers ?? []
+        #expect(next.count == (canEnd ? 0 : target.count) && !next.contains(4))
+    }
+
     private func run(of id: BrokerID, in cluster: Cluster) throws -> BrokerRun {
         guard let broker = cluster.metadata.broker(id) else { throw Missing() }
         return BrokerRun(broker: id, registrationEpoch: broker.registrationEpoch)
