@@ -73,6 +73,11 @@ extension ClusterController {
             case .planDecommission, .decommission, .recommission: balancer.evacuate(avoiding: full)
             }
         let moves = plan.moves + plan.leaderChanges
+        // The plan is for all brokers that leave, and the question is about one.
+        let blocked = plan.blocked.filter { blocked in
+            guard let id = request.brokerID else { return true }
+            return metadata.partition(blocked.group)?.info.uses(id) == true
+        }
         var response = ControllerBalanceClusterResponse(
             moves: moves.prefix(namedMax).compactMap { move in
                 guard let partition = metadata.partition(move.group), let target = move.brokers
@@ -85,7 +90,7 @@ extension ClusterController {
                 )
             },
             moveCount: moves.count,
-            blocked: plan.blocked.prefix(namedMax).compactMap { blocked in
+            blocked: blocked.prefix(namedMax).compactMap { blocked in
                 metadata.partition(blocked.group).map { partition in
                     BlockedPartition(
                         topicName: partition.topic.text,
@@ -94,7 +99,7 @@ extension ClusterController {
                     )
                 }
             },
-            blockedCount: plan.blocked.count,
+            blockedCount: blocked.count,
             // The metadata keep those that are removed too, should they come back.
             leavingBrokers: metadata.leavingBrokers.map(\.broker).filter {
                 metadata.broker($0) != nil

@@ -13,6 +13,13 @@ public struct LeavingBroker: Codable, Equatable, Sendable {
     }
 }
 
+extension PartitionInfo {
+    /// Whether it has a replica on a broker, or would return there if its move were cancelled.
+    public func uses(_ id: BrokerID) -> Bool {
+        !replicas(on: id).isEmpty || reassignment?.original.contains(id) == true
+    }
+}
+
 // Brokers that leave the cluster: their replicas move away, and at the end they are removed.
 extension ClusterMetadata {
     /// Whether a broker is being decommissioned, or was: it gets no new replicas.
@@ -27,14 +34,8 @@ extension ClusterMetadata {
     }
 
     /// Whether nothing of the cluster's data is on a broker, or could return to it.
-    ///
-    /// A reassignment that is cancelled returns to the brokers before it.
     public func isFree(_ id: BrokerID) -> Bool {
-        topics.allSatisfy { topic in
-            topic.partitions.allSatisfy { info in
-                info.replicas(on: id).isEmpty && info.reassignment?.original.contains(id) != true
-            }
-        }
+        topics.allSatisfy { topic in topic.partitions.allSatisfy { !$0.uses(id) } }
     }
 
     /// How many replicas a broker has, including removed ones whose data it has not deleted yet.

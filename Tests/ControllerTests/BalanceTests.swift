@@ -129,6 +129,8 @@ import Testing
         let answer = try await ask(world, .decommission, 2)
         #expect(answer.blockedCount == 6 && answer.moveCount == 0)
         #expect(answer.blocked.first?.reason.contains("every other broker is offline") == true)
+        let other = try await ask(world, .planDecommission, 4)
+        #expect(other.blockedCount == 0 && other.blocked.isEmpty, "none of them is on broker 4")
         #expect(try await ask(world, .recommission, 2).leavingBrokers.isEmpty)
         #expect(world.metadata.reassignmentCount == 0 && holds(world, 2) == 6)
         #expect(try await ask(world, .decommission, 9).errorCode == 102)
