@@ -55,6 +55,45 @@ import ToolSupport
         for broker in [there, here] { await broker.stop() }
     }
 
+    /// A copy has its settings already if an earlier mirror has made it.
+    @Test(arguments: [false, true])
+    func `a copy gets no records before its first settings`(hasThem: Bool) async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let all = TopicChoice([])
+        var topics = MirroredTopics(from: source, to: target, all, replicationFactor: nil)
+        let settings = ["retention.ms": "-1"]
+        await there.with { $0.settings = [settings] }
+        if hasThem { await here.with { $0.settings = [settings] } }
+        for timeouts in [100, 100, 0] {
+            await here.with { $0.settingsTimeouts = timeouts }
+            let waits = timeouts > 0 && !hasThem
+            #expect(try await topics.look().partitions.isEmpty == waits)
+            #expect(topics.lacking.contains("orders") == waits)
+        }
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
+    @Test func `a topic is not given up while a setting may still come`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let all = TopicChoice([])
+        var topics = MirroredTopics(from: source, to: target, all, replicationFactor: nil)
+        _ = try await topics.look()
+        await there.with { $0.settings = [["max.message.bytes": "5000000"]] }
+        await here.with { $0.settingsTimeouts = 100 }
+        #expect(try await !topics.look().partitions.isEmpty)
+        topics.giveUp("orders", "a record is too large")
+        #expect(try await topics.look().partitions.isEmpty)
+        await here.with { $0.settingsTimeouts = 0 }
+        #expect(try await !topics.look().partitions.isEmpty)
+        topics.giveUp("orders", "it is still too large")
+        #expect(topics.givenUp == ["orders"])
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a restore stops if the settings of its topic time out`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { $0.settingsTimeouts = 2 }

@@ -28,6 +28,10 @@ struct MirroredTopics {
     private var settled: [String: [String: String]] = [:]
     /// Stands in `settled` for an unconfirmed change; it differs from every value there.
     private static let valueInDoubt = "?"
+    /// The topics that lack settings here because the controllers did not answer.
+    private var unconfirmed: Set<String> = []
+    /// Those of them that get no records until they have these settings.
+    private var waitingForSettings: Set<String> = []
     /// The topics that cannot be copied.
     private(set) var givenUp: Set<String> = []
     /// The topics that could not be read there or made here at the last look, and why.
@@ -60,8 +64,9 @@ struct MirroredTopics {
         self.replicationFactor = replicationFactor
     }
 
-    /// Copies a topic no more, and says why.
+    /// Copies a topic no more, and says why; it only waits if settings may still help it.
     mutating func giveUp(_ topic: String, _ reason: String) {
+        guard !unconfirmed.contains(topic) else { return waitForSettings(of: topic) }
         guard givenUp.insert(topic).inserted else { return }
         Terminal.say("martlet mirror: '\(topic)' is not copied any more: \(reason)")
     }
@@ -86,6 +91,9 @@ struct MirroredTopics {
         _ = try await target.describe(created: new)
         let made = try await target.describe(topics: names).topics
         try await copySettings(settings, to: made.filter { postponed[$0.name] == nil })
+        for name in names where waitingForSettings.contains(name) && postponed[name] == nil {
+            postponed[name] = Self.reasonToWait
+        }
         let ids = Dictionary(made.map { ($0.name, $0.id) }, uniquingKeysWith: { $1 })
         var found = Found()
         for topic in there where postponed[topic.name] == nil {
@@ -201,6 +209,13 @@ struct MirroredTopics {
 
     // MARK: Settings
 
+    private static let reasonToWait = "the controllers here have not confirmed its settings"
+
+    private mutating func waitForSettings(of topic: String) {
+        guard waitingForSettings.insert(topic).inserted else { return }
+        postpone(topic, Self.reasonToWait, earlierReason: nil)
+    }
+
     /// Gives topics what is configured for them there.
     private mutating func copySettings(
         _ own: [String: [String: String]],
@@ -222,6 +237,14 @@ struct MirroredTopics {
             }
             let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
             refused[topic.name] = await missing(old.merging(new.refused) { $1 }, in: topic.name)
+            if new.isInDoubt, refused[topic.name]?.isEmpty == false {
+                unconfirmed.insert(topic.name)
+                // The retention of this cluster might delete what the topic's own settings keep.
+                if settled[key] == nil { waitForSettings(of: topic.name) }
+            } else {
+                unconfirmed.remove(topic.name)
+                waitingForSettings.remove(topic.name)
+            }
             for setting in ClusterClient.settingsToSetLater(among: changed) {
                 Terminal.say(
                     """
