@@ -8,6 +8,21 @@ import ToolSupport
 
 /// How the settings of a copy follow those of its original.
 @Suite(.timeLimit(.minutes(1))) struct MirroredSettingsTests {
+    @Test func `settings are named by which the cluster of the copy keeps less`() {
+        func needed(_ there: (String, Int), _ here: (String, Int)) -> [String] {
+            ShorterRetention.needed(
+                there: ["cleanup.policy": there.0, "retention.ms": "\(there.1)"],
+                here: ["cleanup.policy": here.0, "retention.ms": "\(here.1)"]
+            )
+        }
+        #expect(needed(("delete", 30), ("delete", 7)) == ["retention.ms=30"])
+        #expect(needed(("delete", -1), ("delete", 7)) == ["retention.ms=-1"])
+        #expect(needed(("compact", 30), ("delete", 7)) == ["cleanup.policy=compact"])
+        #expect(needed(("delete", 7), ("delete", 7)).isEmpty)
+        #expect(needed(("delete", 7), ("delete", -1)).isEmpty)
+        #expect(needed(("compact", 30), ("compact", 7)).isEmpty)
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

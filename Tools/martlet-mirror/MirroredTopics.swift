@@ -261,7 +261,8 @@ struct MirroredTopics {
                 let here = try? await target.ownConfigs(ofTopics: [topic.name])[topic.name]
             {
                 try await keepRecordsUnchanged(in: topic.name, own: here)
-                Self.warnOfDeletions(in: topic.name, by: here.filter { settings[$0.key] == nil })
+                await ShorterRetention(topic: topic.name, ownThere: settings, ownHere: here)
+                    .warn(from: source, to: target)
             } else if settled[key] != settings {
                 Terminal.say(
                     "martlet mirror: warning: records of '\(topic.name)' may not keep their times: "
@@ -301,23 +302,6 @@ struct MirroredTopics {
             guard !error.isPassing else { throw error }
             Terminal.say(
                 "martlet mirror: warning: records of '\(topic)' may not keep their times: \(error)"
-            )
-        }
-    }
-
-    /// Names the settings that only the copy has, if they delete records.
-    ///
-    /// The original may have lost them while no mirror ran. They are not reset, since a person may
-    /// just as well have set them here.
-    private static func warnOfDeletions(in topic: String, by extra: [String: String]) {
-        for name in ["cleanup.policy", "retention.bytes", "retention.ms"] {
-            guard let value = extra[name], value != "-1" else { continue }
-            Terminal.say(
-                """
-                martlet mirror: warning: '\(topic)' has \(name)=\(value) here, but not there, so \
-                the copy may lose records. To take it back: martlet topic alter \
-                \(ShellWord.topic(topic, with: "--reset \(name)"))
-                """
             )
         }
     }
