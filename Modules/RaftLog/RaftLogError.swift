@@ -190,7 +190,7 @@ extension RaftLogError: CustomStringConvertible {
             """
             the write-ahead log in \(path) is damaged, and the disk has no room for what it holds: \
             free at least \((bytes >> 20) + 1) MiB on that file system, outside of this directory, \
-            and start again; nothing is lost by waiting
+            see that it has free inodes (df -i), and start again; nothing is lost by waiting
             """
         case .readRefused(let error, let consent):
             """

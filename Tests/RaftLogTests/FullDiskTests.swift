@@ -230,6 +230,7 @@ import Testing
                 }
                 #expect(bytes > 20_000)
                 #expect("\(error)".contains("free at least 1 MiB"))
+                #expect("\(error)".contains("free inodes"))
             }
             files.restart(after: .everythingUnsynced)
         }
