@@ -161,6 +161,8 @@ extension LogWriter {
         }
         step { writer throws(DiskError) in
             try writer.seal()
+            // It may find no room now, and nobody knows what the last process still owed.
+            writer.owesCheckpoint = true
             writer.beginCheckpoint()
             // The last process may have ended before it had filled one.
             try writer.makeSpare(for: 0)

@@ -215,6 +215,8 @@ extension LogWriter {
     ///   that finds such a checkpoint reads no frame of that file.
     private func postponeCheckpoint(after error: DiskError, closesFile: Bool) throws(DiskError) {
         try holdBack(.checkpoint, after: error)
+        // The next try may not get as far, if entries wait for room by then.
+        owesCheckpoint = true
         // The file that was written first is whole if it was the second one that failed.
         let last = checkpointLast
         if error.path.hasSuffix(last) {
