@@ -127,6 +127,7 @@ extension CompressionCodec {
         case .lz4 where LZ4Frame.namesDictionary(bytes): "an lz4 frame must name no dictionary"
         case .zstd: ZstdFrame.flaw(inFramesOf: bytes)
         case .snappy where SnappyBlocks.hasBadVersion(bytes): "snappy's version must be at least 1"
+        case .snappy where SnappyBlocks.hasOverlongLiteral(bytes): "a snappy literal claims 4 GiB"
         default: nil
         }
     }

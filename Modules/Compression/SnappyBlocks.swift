@@ -10,6 +10,7 @@ enum SnappyBlocks {
     private static let blockSize = 32 << 10
     /// No element of Snappy yields more bytes than this per byte of input: 64 from 3.
     private static let ratioMax = 22
+    private static let overlongLiteral: [UInt8] = [0xfc, 0xff, 0xff, 0xff, 0xff]
 
     static func compress(_ bytes: [UInt8]) throws(CompressionError) -> [UInt8] {
         var output = magic + [0, 0, 0, 1, 0, 0, 0, 1]
@@ -49,6 +50,55 @@ enum SnappyBlocks {
     static func hasBadVersion(_ input: UnsafeRawBufferPointer) -> Bool {
         input.count >= headerSize && input.starts(with: magic)
             && input.loadUnaligned(fromByteOffset: magic.count, as: Int32.self).bigEndian < 1
+    }
+
+    /// Whether a literal claims 4 GiB: this library takes it as empty, that of kafka-python fails.
+    static func hasOverlongLiteral(_ input: UnsafeRawBufferPointer) -> Bool {
+        guard mayHaveOverlongLiteral(input) else { return false }
+        guard input.starts(with: magic) else { return hasOverlongLiteral(inBlock: input) }
+        var rest = input.dropFirst(headerSize)
+        while rest.count >= 4 {
+            let length = Int(UInt32(bigEndian: rest.loadUnaligned(as: UInt32.self)))
+            let block = UnsafeRawBufferPointer(rebasing: rest.dropFirst(4).prefix(length))
+            if hasOverlongLiteral(inBlock: block) { return true }
+            rest = rest.dropFirst(4 + length)
+        }
+        return false
+    }
+
+    /// Whether the bytes of such a literal stand anywhere; much faster than reading all elements.
+    private static func mayHaveOverlongLiteral(_ input: UnsafeRawBufferPointer) -> Bool {
+        // Every fourth byte is enough to meet one of the four that make its length.
+        for place in stride(from: 4, to: input.count, by: 4) where input[place] == 0xff {
+            for start in place - 4..<place where input[start...].starts(with: overlongLiteral) {
+                return true
+            }
+        }
+        return false
+    }
+
+    /// Reads the elements of a bare block; other damage is told by the decompression.
+    ///
+    /// - Shape: a varint, then elements. The two low bits of an element's first byte are 0 for a
+    ///   literal; 1, 2 and 3 are copies of 2, 3 and 5 bytes. The upper six are a literal's length
+    ///   less one, or from 60 on say that this stands in the next 1 to 4 bytes (little endian).
+    private static func hasOverlongLiteral(inBlock block: UnsafeRawBufferPointer) -> Bool {
+        var position = (block.firstIndex { $0 < 0x80 } ?? block.count) + 1
+        while block.count - position >= overlongLiteral.count {
+            let (kind, upper) = (Int(block[position] & 3), Int(block[position] >> 2))
+            if kind != 0 {
+                position += kind == 3 ? 5 : kind + 1
+            } else if upper < 60 {
+                position += upper + 2
+            } else {
+                let width = upper - 59
+                let next = block.loadUnaligned(fromByteOffset: position + 1, as: UInt32.self)
+                let length = UInt32(littleEndian: next) & (UInt32.max >> (32 - 8 * width))
+                if length == .max { return true }
+                position += width + Int(length) + 2
+            }
+        }
+        return false
     }
 
     static func decompress(

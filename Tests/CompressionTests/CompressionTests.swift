@@ -148,6 +148,26 @@ private func bytes(hex: String) -> [UInt8] {
         #expect(flaw == "an lz4 frame must name no dictionary")
     }
 
+    /// Before it stands nothing, or a literal or a copy of each kind.
+    ///
+    /// In the last three its bytes are only the content of another literal.
+    @Test(arguments: [
+        ("00", true), ("010041", true), ("81000041", true), ("01f00041", true),
+        ("01f4000041", true), ("01f800000041", true), ("01fc0000000041", true),
+        ("0500410101", true), ("020041020100", true), ("0200410301000000", true),
+        ("0510", false), ("05f004", false), ("05fc04000000", false),
+    ])
+    func `a snappy literal whose length wraps around is found`(before: String, isFlawed: Bool)
+        throws
+    {
+        let block = bytes(hex: before + "fcffffffff")
+        let framed = try CompressionCodec.snappy.compress(text) + [0, 0, 0, UInt8(block.count)]
+        for packed in [block, framed + block] {
+            let flaw = packed.withUnsafeBytes { CompressionCodec.snappy.flaw(inFramingOf: $0) }
+            #expect((flaw != nil) == isFlawed)
+        }
+    }
+
     @Test func `a snappy block that claims gigabytes is refused before memory is taken`() {
         let bomb: [UInt8] = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0]
         #expect(throws: CompressionError.damaged(.snappy)) {
