@@ -319,17 +319,19 @@ final class GroupStore: @unchecked Sendable {
             let run = pending[done..<done + count]
             prepare(writer, after: pendingBefore)
             do throws(DiskError) { try segment.append(run, writer.context) } catch {
+                // Its files are open now, and a full disk does that to every group.
+                if error.isOutOfRoom { try writer.markDirty(segment, in: directory) }
                 guard segment.isUnreadable(after: error) else { throw error }
                 // They go on in a new segment, as after a cut.
                 former.untrimmed.insert(segment.first)
                 if !segment.isDirty { segment.closeFiles() }
                 continue
             }
-            writer.markDirty(segment, in: directory)
             bytes += FrameBuilder.bytes(of: run)
             done += count
             if let row = run.last?.row { written = LogPoint(after: row) }
             pendingBefore = written
+            try writer.markDirty(segment, in: directory)
         }
         hasFailed = false
     }

@@ -87,7 +87,10 @@ extension LogWriter {
         let written = try withSegments { () throws(DiskError) -> WrittenAhead? in
             if former == nil { try flush(store) }
             guard store.pendingBytes == 0 else { return nil }
-            return try store.writeAhead(&entries, after: former, segments)
+            let ahead = try store.writeAhead(&entries, after: former, segments)
+            // Its open files count from now on: the rows may follow only seconds later.
+            if let ahead { try segments.markDirty(ahead.segment, in: store.directory) }
+            return ahead
         }
         guard let written else {
             references.groups.remove(write.group)

@@ -12,11 +12,13 @@ final class SegmentWriter {
     let reused: ReusedFiles
     var cluster: ClusterID
     private let partitions: String
+    private let dirtyFilesMax: Int
     private var dirtySegments: [Segment] = []
     private var dirtyDirectories: Set<String> = []
 
     init(root: String, cluster: ClusterID, files: any FileStore, options: RaftLogOptions) {
         partitions = "\(root)/partitions"
+        dirtyFilesMax = options.dirtyFilesMax
         segmentBytesMax = UInt64(options.segmentBytesMax)
         reused = ReusedFiles(root: root, files: files, options: options)
         self.cluster = cluster
@@ -80,10 +82,21 @@ final class SegmentWriter {
         )
     }
 
-    func markDirty(_ segment: Segment, in directory: String) {
+    /// Leaves a segment's open files to the next checkpoint, or syncs and closes them at once if
+    /// too many wait for it.
+    ///
+    /// A checkpoint alone sets no limit: it first writes to the segments of all groups that have
+    /// something, and so does a start.
+    func markDirty(_ segment: Segment, in directory: String) throws(DiskError) {
         if segment.hasNewFiles { dirtyDirectories.insert(directory) }
         segment.hasNewFiles = false
-        if !segment.isDirty { dirtySegments.append(segment) }
+        guard !segment.isDirty else { return }
+        guard dirtyFileCount <= dirtyFilesMax else {
+            // The kernel may forget a failed write of a file that nobody has open.
+            for file in segment.openFiles { try file.sync() }
+            return segment.closeFiles()
+        }
+        dirtySegments.append(segment)
         segment.isDirty = true
     }
 
