@@ -23,6 +23,19 @@ import ToolSupport
         #expect(needed(("compact", 30), ("compact", 7)).isEmpty)
     }
 
+    @Test func `the advice for a setting of the copy never makes it keep less`() throws {
+        func warning(own: String) -> String? {
+            ShorterRetention(topic: "t", ownThere: [:], ownHere: ["retention.ms": own]).warning(
+                there: ["cleanup.policy": "delete", "retention.ms": "30"],
+                here: ["cleanup.policy": "delete", "retention.ms": own]
+            )
+        }
+        for own in ["30", "90", "-1"] { #expect(warning(own: own) == nil) }
+        let text = try #require(warning(own: "20"))
+        #expect(text.hasPrefix("'t' has retention.ms=20 here, but not there"))
+        #expect(text.hasSuffix("martlet topic alter t --config retention.ms=30"))
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

@@ -30,38 +30,35 @@ struct ShorterRetention {
 
     /// Compares the topic in both clusters, and warns.
     func warn(from source: ClusterClient, to target: ClusterClient) async {
-        let there = await values(in: source)
-        warnOfOwnSettings(there)
-        let own = Array(ownThere.keys) + ownHere.keys
-        let needed = Self.needed(there: there, here: await values(in: target))
-            .filter { setting in !own.contains { setting.hasPrefix("\($0)=") } }
-        guard !needed.isEmpty else { return }
-        let options = needed.map { "--config \($0)" }.joined(separator: " ")
-        Terminal.say(
-            """
-            martlet mirror: warning: this cluster keeps less of '\(topic)' than the other one, so \
-            old records may be deleted as soon as they are copied. To keep as much: martlet topic \
-            alter \(ShellWord.topic(topic, with: options))
-            """
-        )
+        guard let text = await warning(there: values(in: source), here: values(in: target)) else {
+            return
+        }
+        Terminal.say("martlet mirror: warning: \(text)")
     }
 
-    /// Names the settings that only the copy has, if they delete records.
+    /// What to say of these values in force; nil if the copy keeps as much.
     ///
-    /// The original may have lost them while no mirror ran. They are not reset, since a person may
-    /// just as well have set them here.
-    private func warnOfOwnSettings(_ there: [String: String]) {
-        for name in ["cleanup.policy", "retention.bytes", "retention.ms"]
-        where ownThere[name] == nil {
-            guard let value = ownHere[name], value != "-1", value != there[name] else { continue }
-            Terminal.say(
-                """
-                martlet mirror: warning: '\(topic)' has \(name)=\(value) here, but not there, so \
-                the copy may lose records. To take it back: martlet topic alter \
-                \(ShellWord.topic(topic, with: "--reset \(name)"))
-                """
-            )
+    /// The original may have lost a setting while no mirror ran. The copy keeps it, since a person
+    /// may just as well have set it here. Nor is a reset advised: this cluster may keep even less.
+    func warning(there: [String: String], here: [String: String]) -> String? {
+        guard !there.isEmpty, !here.isEmpty else {
+            return "the settings of '\(topic)' cannot be compared: check that it keeps as much here"
         }
+        let needed = Self.needed(there: there, here: here)
+            .filter { setting in !ownThere.keys.contains { setting.hasPrefix("\($0)=") } }
+        guard !needed.isEmpty else { return nil }
+        let own = ownHere.filter { name, _ in needed.contains { $0.hasPrefix("\(name)=") } }
+            .map { "\($0.key)=\($0.value)" }.sorted().joined(separator: " ")
+        let cause =
+            own.isEmpty
+            ? "this cluster keeps less of '\(topic)' than the other one"
+            : "'\(topic)' has \(own) here, but not there"
+        // One command: a new policy without the new limits could delete records.
+        let options = needed.map { "--config \($0)" }.joined(separator: " ")
+        return """
+            \(cause), so old records may be deleted as soon as they are copied. \
+            To keep as much: martlet topic alter \(ShellWord.topic(topic, with: options))
+            """
     }
 
     /// The values that are in force for the topic; none if they cannot be read.
