@@ -33,6 +33,7 @@ import ToolSupport
         for own in ["30", "90", "-1"] { #expect(warning(own: own) == nil) }
         let text = try #require(warning(own: "20"))
         #expect(text.hasPrefix("'t' has retention.ms=20 here, but not there"))
+        #expect(text.contains("only in a new copy"))
         #expect(text.hasSuffix("martlet topic alter t --config retention.ms=30"))
     }
 

@@ -56,8 +56,9 @@ struct ShorterRetention {
         // One command: a new policy without the new limits could delete records.
         let options = needed.map { "--config \($0)" }.joined(separator: " ")
         return """
-            \(cause), so old records may be deleted as soon as they are copied. \
-            To keep as much: martlet topic alter \(ShellWord.topic(topic, with: options))
+            \(cause), so old records may be deleted as soon as they are copied. Those come \
+            back only in a new copy: see martlet-operations(7). To keep as much from now on: \
+            martlet topic alter \(ShellWord.topic(topic, with: options))
             """
     }
 
