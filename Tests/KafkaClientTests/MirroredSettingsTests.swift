@@ -37,6 +37,18 @@ import ToolSupport
         #expect(text.hasSuffix("martlet topic alter t --config retention.ms=30"))
     }
 
+    @Test func `a compacted original is compared by what is really deleted`() {
+        let there = ["cleanup.policy": "compact", "min.compaction.lag.ms": "30"]
+        var here = ["retention.ms": "-1", "retention.bytes": "-1", "min.compaction.lag.ms": "0"]
+        here["cleanup.policy"] = "delete"
+        #expect(ShorterRetention.needed(there: there, here: here).isEmpty)
+        here["retention.ms"] = "7"
+        let both = ["cleanup.policy=compact", "min.compaction.lag.ms=30"]
+        #expect(ShorterRetention.needed(there: there, here: here) == both)
+        here["cleanup.policy"] = "compact"
+        #expect(ShorterRetention.needed(there: there, here: here) == [both[1]])
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

@@ -16,10 +16,15 @@ struct ShorterRetention {
         guard let policy = there["cleanup.policy"], let own = here["cleanup.policy"] else {
             return []
         }
-        let cleansMore = ["compact", "delete"].contains { own.contains($0) && !policy.contains($0) }
+        let limits = ["retention.bytes", "retention.ms"]
+        // Without a limit, the policy "delete" deletes nothing.
+        let ways = limits.allSatisfy { here[$0] == "-1" } ? ["compact"] : ["compact", "delete"]
+        let cleansMore = ways.contains { own.contains($0) && !policy.contains($0) }
         var needed = cleansMore ? ["cleanup.policy=\(policy)"] : []
-        guard policy.contains("delete"), cleansMore || own.contains("delete") else { return needed }
-        for name in ["retention.bytes", "retention.ms"] {
+        let advised = cleansMore ? policy : own
+        var names = policy.contains("delete") && advised.contains("delete") ? limits : []
+        if advised.contains("compact") { names.append("min.compaction.lag.ms") }
+        for name in names {
             guard let kept = Int64(there[name] ?? ""), let limit = Int64(here[name] ?? ""),
                 limit >= 0, kept < 0 || kept > limit
             else { continue }
