@@ -66,7 +66,30 @@ struct Decommission: ToolCommand {
         } else if plan.blockedCount == 0 {
             print(state(plan))
         }
+        if let stalled = await stalledMoves(client) { Terminal.say(stalled) }
         guard plan.blockedCount == 0 else { throw failure(plan) }
+    }
+
+    /// Names the moves of this broker's partitions that wait for absent brokers; nil if none do.
+    ///
+    /// The plan leaves out what moves already, so it does not call these blocked.
+    private func stalledMoves(_ client: ClusterClient) async -> String? {
+        guard let moves = try? await client.reassignments(), !moves.isEmpty,
+            let online = try? await client.describe(topics: []).brokers.map(\.id)
+        else { return nil }
+        var (names, awaited) = ([String](), Set<Int32>())
+        for move in moves where move.replicas.contains(id) {
+            let old = move.replicas.filter { !move.adding.contains($0) }
+            let oldAway = old.filter { !online.contains($0) }
+            // A copy that was to come to this broker gets another target.
+            var needed = move.adding.filter { $0 != id && !online.contains($0) }
+            if 2 * oldAway.count >= old.count { needed += oldAway }
+            if !needed.isEmpty { names.append("\(move.partition)") }
+            awaited.formUnion(needed)
+        }
+        guard !names.isEmpty else { return nil }
+        return "  \(Self.some(of: names)): the move waits while broker "
+            + "\(Words.list(awaited.sorted())) is away; martlet cluster doctor says what to do"
     }
 
     private func state(_ plan: BalanceDescription) -> String {
@@ -82,6 +105,7 @@ struct Decommission: ToolCommand {
         var plan = begun
         var said = ""
         var idleLooks = 0
+        var saidStalled: String?
         while plan.isKnown, plan.copyCount > 0 {
             let now = state(plan)
             if now != said { print(now) }
@@ -93,6 +117,11 @@ struct Decommission: ToolCommand {
             }
             // What is blocked may wait for a move that is under way.
             if plan.blockedCount > 0, idleLooks >= Self.idleLooksMax { throw failure(plan) }
+            if idleLooks > 0, idleLooks.isMultiple(of: Self.idleLooksMax) {
+                let stalled = await stalledMoves(client)
+                if let stalled, stalled != saidStalled { Terminal.say(stalled) }
+                saidStalled = stalled
+            }
             try await Task.sleep(for: .milliseconds(500))
             plan = try await look(client)
         }
@@ -127,6 +156,12 @@ struct Decommission: ToolCommand {
     /// How many partitions are named for each reason.
     private static let namesMax = 5
 
+    private static func some(of names: [String]) -> String {
+        let more = names.count - namesMax
+        let first = names.prefix(namesMax).joined(separator: ", ")
+        return more > 0 ? "\(first) and \(more) more" : first
+    }
+
     private func failure(_ plan: BalanceDescription) -> ToolFailure {
         var reasons: [(text: String, partitions: [String])] = []
         for (partition, reason) in plan.blocked {
@@ -137,9 +172,7 @@ struct Decommission: ToolCommand {
             }
         }
         for (text, partitions) in reasons {
-            let names = partitions.prefix(Self.namesMax).joined(separator: ", ")
-            let more = partitions.count - Self.namesMax
-            Terminal.say("  \(names)\(more > 0 ? " and \(more) more" : ""): \(text)")
+            Terminal.say("  \(Self.some(of: partitions)): \(text)")
         }
         return ToolFailure(
             .refused,

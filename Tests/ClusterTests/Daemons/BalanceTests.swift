@@ -71,6 +71,10 @@ extension ClusterTests {
                 // A move to a broker that is away does not end.
                 #expect(try await cluster.broker(3).stop() == .status(0))
                 try await cluster.succeed("cluster", "reassign one --to 3 --no-wait")
+                try await eventually("the reason for the wait is named") {
+                    try await cluster.ask(["decommission", "1", "--dry-run"]).errors
+                        .contains("the move waits while broker 3 is away")
+                }
                 let tool = try Places.product("martlet-cluster")
                 let arguments = ["decommission", "1", "--bootstrap", cluster.bootstrap]
                 let directory = cluster.directory
