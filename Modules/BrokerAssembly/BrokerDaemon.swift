@@ -161,6 +161,9 @@ public final class BrokerDaemon: Sendable {
         // Most descriptors are for clients.
         let filesMax = min(max(64, ProcessLimits.openFilesMax() / 12), 32 << 10)
         options.dirtyFilesMax = max(64, filesMax / count)
+        // Early syncs are slow, so they begin only where the limit could be reached without them.
+        let fitting = (ProcessLimits.openFilesMax() - 4096) / 3
+        options.extraDirtyFilesMax = max(0, fitting - filesMax) / count
         let readFilesMax = min(options.openFilesMax, ProcessLimits.openFilesMax() / 16)
         options.openFilesMax = max(32, readFilesMax / count)
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)

@@ -34,9 +34,11 @@ public struct RaftLogOptions: Sendable {
     /// How many files may be open for reading; default 256.
     public var openFilesMax = 256
     /// How many unsynced segment files bring a checkpoint about; default 4096.
-    ///
-    /// Until it begins, further ones are synced and closed after each write.
     public var dirtyFilesMax = 4096
+    /// How many more may stay open until it begins; default 0.
+    ///
+    /// Further ones are synced and closed after each write, which holds up the writer.
+    public var extraDirtyFilesMax = 0
     /// So many bytes of one group in one frame go straight to its segment, and the frame only
     /// refers to them; default 512 KiB.
     public var referencedBytesMin = 512 << 10

@@ -18,7 +18,7 @@ final class SegmentWriter {
 
     init(root: String, cluster: ClusterID, files: any FileStore, options: RaftLogOptions) {
         partitions = "\(root)/partitions"
-        dirtyFilesMax = options.dirtyFilesMax
+        dirtyFilesMax = options.dirtyFilesMax + options.extraDirtyFilesMax
         segmentBytesMax = UInt64(options.segmentBytesMax)
         reused = ReusedFiles(root: root, files: files, options: options)
         self.cluster = cluster

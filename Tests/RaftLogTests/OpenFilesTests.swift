@@ -12,7 +12,7 @@ import Testing
     /// Writes a batch to each of 20 groups, while no checkpoint comes to its end.
     private func write(_ way: Way, _ files: MemoryFiles = Harness.newFiles()) throws -> Harness {
         var options = Harness.options
-        options.dirtyFilesMax = 4
+        (options.dirtyFilesMax, options.extraDirtyFilesMax) = (2, 2)
         options.walFileBytes = 1 << 20
         if way == .referred { (options.referencedBytesMin, options.delaysSegments) = (400, true) }
         let harness = try Harness(files, options: options)
