@@ -31,6 +31,11 @@ struct FetchResponseWriter {
             version: request.version
         )
         broker.clients.returned.send(ObjectIdentifier(request.connection), items)
+        if !items.isEmpty,
+            items.allSatisfy({ $0.error == .notLeaderOrFollower || $0.error == .fencedLeaderEpoch })
+        {
+            request.connection.searches.noteVainFetch()
+        }
         let told = session?.news(of: items) ?? (looksLikeGap(items) ? [] : items)
         if request.version >= 16 {
             response.leaders = CurrentLeaders(of: told, broker, request.brokers(of: broker))

@@ -9,11 +9,22 @@ struct LeaderSearches {
     /// Whether its last search for a coordinator has found none.
     var lacksCoordinator = false
     private var hasFetched = false
+    private var countBeforeFetch = 0
 
     /// Notes a request that begins.
     mutating func note(_ api: ApiKey) {
-        if api != .metadata, api != .findCoordinator { vainCount = 0 }
+        guard api != .metadata, api != .findCoordinator else { return }
+        countBeforeFetch = api == .fetch ? vainCount : 0
+        vainCount = 0
         if api == .fetch { hasFetched = true }
+    }
+
+    /// Notes that this broker leads nothing of what the last fetch wanted: the search goes on.
+    ///
+    /// Java's consumer fetches from the former leader until it is told of a new one.
+    mutating func noteVainFetch() {
+        vainCount += countBeforeFetch
+        countBeforeFetch = 0
     }
 
     /// How long a search waits for a coordinator that is not known.

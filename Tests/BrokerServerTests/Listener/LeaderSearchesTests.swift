@@ -15,6 +15,19 @@ import Testing
         #expect((searches.coordinatorWait(isLed: false) == .zero) == (api == .fetch))
     }
 
+    @Test func `a fetch from a former leader does not end a search, but a served one does`() {
+        var searches = LeaderSearches()
+        searches.vainCount = 3
+        searches.note(.fetch)
+        searches.noteVainFetch()
+        #expect(searches.vainCount == 3)
+        searches.note(.fetch)
+        #expect(searches.vainCount == 0)
+        searches.note(.fetch)
+        searches.noteVainFetch()
+        #expect(searches.vainCount == 0)
+    }
+
     @Test func `a reader that only searches does not use up its vain searches at once`() {
         var searches = LeaderSearches()
         searches.note(.fetch)
