@@ -35,6 +35,8 @@ struct FetchResponseWriter {
             items.allSatisfy({ $0.error == .notLeaderOrFollower || $0.error == .fencedLeaderEpoch })
         {
             request.connection.searches.noteVainFetch()
+        } else {
+            request.connection.searches.noteServedFetch(at: .now())
         }
         let told = session?.news(of: items) ?? (looksLikeGap(items) ? [] : items)
         if request.version >= 16 {

@@ -10,6 +10,7 @@ struct LeaderSearches {
     var lacksCoordinator = false
     private var hasFetched = false
     private var countBeforeFetch = 0
+    private var readsUntil = NIODeadline.distantPast
 
     /// Notes a request that begins.
     mutating func note(_ api: ApiKey) {
@@ -26,6 +27,14 @@ struct LeaderSearches {
         vainCount += countBeforeFetch
         countBeforeFetch = 0
     }
+
+    /// Notes that a fetch has come to the right broker.
+    mutating func noteServedFetch(at now: NIODeadline) { readsUntil = now + .seconds(10) }
+
+    /// Whether the client has read lately.
+    ///
+    /// While one search waits, librdkafka sends many more. Its next fetch stands behind them all.
+    func isReading(at now: NIODeadline) -> Bool { now < readsUntil }
 
     /// How long a search waits for a coordinator that is not known.
     ///
@@ -53,6 +62,7 @@ extension KafkaRequest {
         else { return false }
         connection.searches.vainCount += 1
         guard connection.searches.vainCount > Self.vainSearchesMax else { return false }
+        if controllers.standing == .led, connection.searches.isReading(at: .now()) { return false }
         close(.noCluster)
         return true
     }

@@ -28,6 +28,15 @@ import Testing
         #expect(searches.vainCount == 0)
     }
 
+    @Test func `a client counts as reading for longer than a search waits`() {
+        var searches = LeaderSearches()
+        let start = NIODeadline.uptimeNanoseconds(1)
+        #expect(!searches.isReading(at: start))
+        searches.noteServedFetch(at: start)
+        #expect(searches.isReading(at: start + searches.coordinatorWait(isLed: true)))
+        #expect(!searches.isReading(at: start + .seconds(10)))
+    }
+
     @Test func `a reader that only searches does not use up its vain searches at once`() {
         var searches = LeaderSearches()
         searches.note(.fetch)
