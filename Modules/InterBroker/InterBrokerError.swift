@@ -46,6 +46,11 @@ public enum InterBrokerError: Error, Equatable, Sendable, CustomStringConvertibl
         return reason
     }
 
+    /// Whether the machine has answered that nothing listens at the address.
+    public var isPortClosed: Bool {
+        if case .connectFailed(_, "connection refused") = self { true } else { false }
+    }
+
     /// The `result` label of `martlet_inter_broker_requests_total`.
     var result: String {
         switch self {

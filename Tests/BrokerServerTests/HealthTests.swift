@@ -74,6 +74,7 @@ import Testing
     {
         let broker = try await started([1, 2, 3])
         for id: BrokerID in [2, 3] { try await silence(id, broker) }
+        try await eventually { try await broker.reference.run { $0.metadata.missesHalfOfBrokers } }
         let client = try await broker.client()
         var request = MetadataRequest()
         request.topics = [.init()]

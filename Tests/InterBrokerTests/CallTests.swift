@@ -25,6 +25,7 @@ import Testing
         #expect(
             error?.description == "failed to connect to broker \(address): connection refused"
         )
+        #expect(error?.isPortClosed == true)
         let shape = await #expect(throws: InterBrokerError.self) {
             try await connectToSpecificBroker("nowhere")
         }

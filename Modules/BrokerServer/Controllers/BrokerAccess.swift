@@ -12,6 +12,24 @@ public protocol BrokerAccess: AnyObject {
         of broker: InterBrokerTarget,
         completion: @escaping (Request.Response?) -> Void
     )
+
+    /// Asks like `ask`, and also tells whether nothing listens at the broker's address.
+    func probe<Request: InterBrokerRequest>(
+        _ request: Request,
+        of broker: InterBrokerTarget,
+        completion: @escaping (Request.Response?, _ isPortClosed: Bool) -> Void
+    )
+}
+
+extension BrokerAccess {
+    /// Without a network, no port is closed.
+    public func probe<Request: InterBrokerRequest>(
+        _ request: Request,
+        of broker: InterBrokerTarget,
+        completion: @escaping (Request.Response?, _ isPortClosed: Bool) -> Void
+    ) {
+        ask(request, of: broker) { completion($0, false) }
+    }
 }
 
 /// The way to the other brokers: from the event loop into a call, and back.
@@ -38,12 +56,25 @@ public final class BrokerLink: BrokerAccess {
         of broker: InterBrokerTarget,
         completion: @escaping (Request.Response?) -> Void
     ) {
+        probe(request, of: broker) { answer, _ in completion(answer) }
+    }
+
+    /// Asks like `ask`, and also tells whether nothing listens at the broker's address.
+    public func probe<Request: InterBrokerRequest>(
+        _ request: Request,
+        of broker: InterBrokerTarget,
+        completion: @escaping (Request.Response?, _ isPortClosed: Bool) -> Void
+    ) {
         let bound = NIOLoopBound(completion, eventLoop: eventLoop)
         let (eventLoop, makeCommunicator) = (eventLoop, makeCommunicator)
         // The task ends when the answer comes or the deadline passes; a failure is logged there.
         Task {
-            let answer = try? await makeCommunicator().send(request, to: broker)
-            eventLoop.execute { bound.value(answer) }
+            do throws(InterBrokerError) {
+                let answer = try await makeCommunicator().send(request, to: broker)
+                eventLoop.execute { bound.value(answer, false) }
+            } catch {
+                eventLoop.execute { bound.value(nil, error.isPortClosed) }
+            }
         }
     }
 }

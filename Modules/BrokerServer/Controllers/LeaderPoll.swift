@@ -1,3 +1,4 @@
+import InterBroker
 import InterBrokerProtocol
 import Metadata
 import Model
@@ -14,6 +15,8 @@ struct LeaderPoll {
 
     /// The brokers whose answers are awaited.
     var asked: Set<BrokerID> = []
+    /// The brokers at whose address nothing listened when they were last asked.
+    var stopped: Set<BrokerID> = []
     private var looksUnreported: [BrokerID: Int] = [:]
     private var looksLeft: [BrokerID: Int] = [:]
 
@@ -32,6 +35,7 @@ struct LeaderPoll {
             }
         }
         looksLeft = next
+        stopped.formIntersection(next.keys)
     }
 }
 
@@ -39,6 +43,8 @@ struct LeaderPoll {
 ///
 /// It is kept apart from the controllers' reports, so nothing of it stays when the poll has ended.
 struct PolledLeaders: Sendable {
+    /// The brokers that have been asked, without those that are known to be stopped.
+    var mayRun: Set<BrokerID> = []
     private var lists: [BrokerID: (digest: String, leaders: [RaftGroupID: LeaderReport])] = [:]
 
     /// Takes a broker's answer, or nil for its silence; false if nothing has changed.
@@ -75,19 +81,31 @@ struct PolledLeaders: Sendable {
 extension Broker {
     /// Asks the other brokers if that is due; only on the first shard.
     func pollLeaders() {
+        // A broker counts from its second look on, so that its machine has had time to refuse.
+        let mayRun = Set(leaderPoll.targets).subtracting(leaderPoll.stopped)
         leaderPoll.look(unreported: unreportedBrokers())
         let targets = leaderPoll.targets
         var kept = metadata.polled
-        if kept.keepOnly(targets) { publish(kept) }
-        for other in targets where leaderPoll.asked.insert(other).inserted {
-            let request = ListLeadersRequest(digest: metadata.polled.digest(of: other))
-            call(other, request) { [weak self] answer in
-                guard let self else { return }
-                leaderPoll.asked.remove(other)
-                guard leaderPoll.targets.contains(other) else { return }
-                var polled = metadata.polled
-                if polled.take(answer, of: other) { publish(polled) }
-            }
+        if kept.keepOnly(targets) || kept.mayRun != mayRun {
+            kept.mayRun = mayRun
+            publish(kept)
+        }
+        for other in targets where !leaderPoll.asked.contains(other) { poll(other) }
+    }
+
+    private func poll(_ other: BrokerID) {
+        guard let brokers, let address = peerAddress(of: other) else { return }
+        leaderPoll.asked.insert(other)
+        let request = ListLeadersRequest(digest: metadata.polled.digest(of: other))
+        let target = InterBrokerTarget(id: other.rawValue, address: address)
+        brokers.probe(request, of: target) { [weak self] answer, isPortClosed in
+            guard let self else { return }
+            leaderPoll.asked.remove(other)
+            guard leaderPoll.targets.contains(other) else { return }
+            leaderPoll.stopped.remove(other)
+            if isPortClosed { leaderPoll.stopped.insert(other) }
+            var polled = metadata.polled
+            if polled.take(answer, of: other) { publish(polled) }
         }
     }
 
@@ -96,6 +114,10 @@ extension Broker {
         let standing = controllers?.standing
         if standing == .leaderless || standing == .unreachable { return brokersOfOtherPartitions() }
         let offline = metadata.cluster.brokers.filter { !$0.isOnline }.map(\.id)
+        // So many can also elect leaders for the partitions that have a copy here.
+        if metadata.isHalfOfBrokers(offline.count) {
+            return Set(offline).subtracting([options.brokerID])
+        }
         return offline.isEmpty ? [] : brokersOfOtherPartitions().intersection(offline)
     }
 

@@ -196,11 +196,14 @@ extension MetadataCache {
         cluster.brokers.filter { $0.isOnline || isHeardLeading($0.id) }
     }
 
-    /// Whether half of the brokers or more are offline, and enough to elect leaders of their own.
+    /// Whether half of the brokers or more are offline, and two of them may run and elect leaders.
     var missesHalfOfBrokers: Bool {
-        let offline = brokers.keys.count { !isOnline($0) }
-        return offline >= 2 && 2 * offline >= brokers.count
+        polled.mayRun.count(where: { !isOnline($0) }) >= 2
+            && isHalfOfBrokers(brokers.keys.count { !isOnline($0) })
     }
+
+    /// Whether so many brokers are at least half of all, and at least two.
+    func isHalfOfBrokers(_ count: Int) -> Bool { count >= 2 && 2 * count >= brokers.count }
 
     /// How many copies a topic gets whose creator names no number.
     var automaticReplicas: Int { cluster.automaticReplicas }

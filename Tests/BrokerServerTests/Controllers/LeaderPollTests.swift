@@ -12,6 +12,16 @@ import Testing
     private final class Brokers: BrokerAccess {
         var leaders: [LeaderReport] = []
         var asked: Set<Int32> = []
+        var stopped: Set<Int32> = []
+
+        func probe<Request: InterBrokerRequest>(
+            _ request: Request,
+            of broker: InterBrokerTarget,
+            completion: @escaping (Request.Response?, Bool) -> Void
+        ) {
+            if stopped.contains(broker.id) { return completion(nil, true) }
+            ask(request, of: broker) { completion($0, false) }
+        }
 
         func ask<Request: InterBrokerRequest>(
             _ request: Request,
@@ -43,6 +53,27 @@ import Testing
         broker.played.register(3)
         for _ in 0..<LeaderPoll.looksAfter { broker.pollLeaders() }
         #expect(broker.metadata.polled.isEmpty)
+    }
+
+    @Test(arguments: [[2, 3], [3]] as [Set<Int32>])
+    func `stopped brokers are never taken for the larger side of a cut`(ids: Set<Int32>) throws {
+        let others = Brokers()
+        others.stopped = ids
+        let manual = try ManualBroker(brokers: others)
+        defer { manual.close() }
+        let broker = manual.broker
+        for id: BrokerID in [2, 3] {
+            broker.played.register(id.rawValue)
+            let epoch = try #require(broker.metadata.broker(id)).registrationEpoch
+            broker.played.commit(.brokerOffline(BrokerRun(broker: id, registrationEpoch: epoch)))
+        }
+        for _ in 0..<2 * LeaderPoll.looksBefore {
+            #expect(!broker.metadata.missesHalfOfBrokers)
+            broker.pollLeaders()
+        }
+        others.stopped = []
+        for _ in 0..<2 { broker.pollLeaders() }
+        #expect(broker.metadata.missesHalfOfBrokers)
     }
 
     @Test func `it begins after a while without controllers, and ends a while after`() {
