@@ -21,8 +21,15 @@ fi
 }
 bin=$(cd "$1" && pwd)
 shift
-(($#)) || set -- first-light sockets watchdog journal recovery sandbox instances why credentials \
-    activator
+usual=(first-light sockets watchdog journal recovery sandbox instances why credentials activator)
+all="${usual[*]} limits power-cut package hosts"
+(($#)) || set -- "${usual[@]}"
+for suite in "$@"; do
+    [[ " $all " == *" $suite "* ]] || {
+        echo "run.sh: $suite is no suite; there are: $all" >&2
+        exit 64
+    }
+done
 cd "$here/../../.."
 files=$(mktemp -d)
 trap 'rm -rf "$files"' EXIT
