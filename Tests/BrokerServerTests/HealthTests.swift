@@ -53,7 +53,8 @@ import Testing
         try await broker.reference.run { $0.leaders.leader(of: 1001)?.node.broker }
     }
 
-    @Test func `a broker that is cut off does not keep clients that look for a leader`()
+    @Test(arguments: [false, true])
+    func `a broker that is cut off does not keep clients that look for a leader`(fetches: Bool)
         async throws
     {
         let broker = try await started([1, 2, 3])
@@ -63,6 +64,8 @@ import Testing
         request.topics = nil
         for _ in 0..<KafkaRequest.vainSearchesMax {
             _ = try await client.call(.metadata, 12, request, MetadataResponse.self)
+            guard fetches else { continue }
+            _ = try await ServingTests.fetch(client, ServingTests.fetchRequest("orders", 0))
         }
         let last = try? await client.call(.metadata, 12, request, MetadataResponse.self)
         #expect(last?.topics.count == nil)
