@@ -49,6 +49,18 @@ import ToolSupport
         #expect(ShorterRetention.needed(there: there, here: here) == [both[1]])
     }
 
+    @Test func `a copy that drops tombstones sooner keeps less`() {
+        func needed(_ policy: String, here: String) -> [String] {
+            ShorterRetention.needed(
+                there: ["cleanup.policy": policy, "delete.retention.ms": "30"],
+                here: ["cleanup.policy": policy, "delete.retention.ms": here]
+            )
+        }
+        #expect(needed("compact", here: "1") == ["delete.retention.ms=30"])
+        #expect(needed("compact", here: "30").isEmpty)
+        #expect(needed("delete", here: "1").isEmpty)
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

@@ -23,7 +23,9 @@ struct ShorterRetention {
         var needed = cleansMore ? ["cleanup.policy=\(policy)"] : []
         let advised = cleansMore ? policy : own
         var names = policy.contains("delete") && advised.contains("delete") ? limits : []
-        if advised.contains("compact") { names.append("min.compaction.lag.ms") }
+        if advised.contains("compact") {
+            names += ["delete.retention.ms", "min.compaction.lag.ms"]
+        }
         for name in names {
             guard let kept = Int64(there[name] ?? ""), let limit = Int64(here[name] ?? ""),
                 limit >= 0, kept < 0 || kept > limit
