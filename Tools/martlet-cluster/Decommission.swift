@@ -84,6 +84,11 @@ struct Decommission: ToolCommand {
             // A copy that was to come to this broker gets another target.
             var needed = move.adding.filter { $0 != id && !online.contains($0) }
             if 2 * oldAway.count >= old.count { needed += oldAway }
+            // The copies that stay need a majority, too. If this broker is one of those that are
+            // away, the move gets another target.
+            let new = move.replicas.filter { !move.removing.contains($0) }
+            let newAway = new.filter { !online.contains($0) }
+            if 2 * newAway.count >= new.count, !newAway.contains(id) { needed += newAway }
             if !needed.isEmpty { names.append("\(move.partition)") }
             awaited.formUnion(needed)
         }

@@ -64,6 +64,18 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a decommission names a move whose target has no majority`() async throws {
+            try await TestCluster.run("no-majority") { cluster in
+                try await cluster.succeed("topic", "create three --replication-factor 3")
+                #expect(try await cluster.broker(3).stop() == .status(0))
+                try await cluster.succeed("cluster", "reassign three --to 2,3 --yes --no-wait")
+                try await eventually("the reason for the wait is named") {
+                    try await cluster.ask(["decommission", "1", "--dry-run"]).errors
+                        .contains("three-0: the move waits while broker 3 is away")
+                }
+            }
+        }
+
         @Test func `a decommission that is cancelled elsewhere ends`() async throws {
             try await TestCluster.run("cancelled") { cluster in
                 try await cluster.succeed("topic", "create one --replication-factor 1")
