@@ -107,7 +107,11 @@ extension ClusterController {
         )
         if let id = request.brokerID {
             response.isKnown = metadata.broker(id) != nil
-            response.replicaCount = metadata.replicaCount(on: id)
+            // A broker that is away deletes nothing, and its removal does not wait for that.
+            response.replicaCount =
+                metadata.broker(id)?.isOnline == true
+                ? metadata.replicaCount(on: id)
+                : metadata.topics.lazy.flatMap(\.partitions).count { $0.uses(id) }
         }
         return response
     }

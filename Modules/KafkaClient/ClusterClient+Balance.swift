@@ -50,7 +50,7 @@ public struct BalanceDescription: Equatable, Sendable {
     public var blockedCount: Int
     /// The brokers of the cluster that are decommissioned; not those that are removed already.
     public var leavingBrokers: [Int32]
-    /// How many copies are on the broker that was asked about, with those that it is to delete.
+    /// How many copies the named broker has; if it is online, also those that it is to delete.
     public var copyCount: Int
     /// Whether the cluster still has that broker.
     public var isKnown: Bool

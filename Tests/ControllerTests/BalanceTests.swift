@@ -137,6 +137,18 @@ import Testing
         #expect(try await ask(world, .decommission).errorCode == 102)
     }
 
+    @Test func `copies that have left a dead broker are not counted`() async throws {
+        let world = try await started()
+        try await world.lose(1)
+        #expect(try await ask(world, .planDecommission, 1).replicaCount == 6)
+        #expect(try await world.reassign("orders", to: [2, 3, 4]).errorCode == 0)
+        try await world.settle("the move is over") {
+            await world.moveGroups()
+            return world.metadata.reassignmentCount == 0
+        }
+        #expect(try await ask(world, .planDecommission, 1).replicaCount == 5)
+    }
+
     @Test func `moves that cannot end do not hold up a decommissioning`() async throws {
         let world = try await started()
         let creation = TopicCreation(

@@ -59,7 +59,7 @@ public struct ControllerBalanceClusterResponse: Codable, Equatable, Sendable {
     public var blockedCount: Int
     /// The brokers of the cluster that are decommissioned; not those that are removed already.
     public var leavingBrokers: [BrokerID]
-    /// How many replicas the broker has, including those that it still has to delete.
+    /// How many replicas the broker has; if it is online, also those that it still has to delete.
     public var replicaCount: Int
     /// Whether the cluster has the broker; one that was decommissioned is removed when it stops.
     public var isKnown: Bool
