@@ -6,7 +6,9 @@ import Testing
 
 @Suite struct RoomAdviceTests {
     /// Four brokers, and a topic with one copy.
-    private func report(full: [Int32] = [], leaving: [Int32] = []) -> ClusterReport {
+    private func report(full: [Int32] = [], leaving: [Int32] = [], leader: Int32 = 1)
+        -> ClusterReport
+    {
         let brokers = [1, 2, 3, 4].map { (id: Int32) in
             var broker = BrokerDescription(id: id, address: Address(host: "h", port: Int(id)))
             broker.condition = BrokerCondition(diskState: full.contains(id) ? 2 : 0)
@@ -14,7 +16,7 @@ import Testing
         }
         let partition = PartitionDescription(
             id: 0,
-            leader: 1,
+            leader: leader,
             leaderEpoch: 1,
             replicas: [1],
             inSync: [1],
@@ -41,6 +43,11 @@ import Testing
         let advice = try #require(findings.first { $0.what.hasPrefix("Broker 4: ") }).advice
         #expect(advice.contains("martlet cluster reassign"))
         #expect(!advice.contains("balance"))
+    }
+
+    @Test func `more copies are advised only for the time when the topic has leaders`() {
+        let advice = Finding.all(report(full: [4], leader: -1)).last?.advice
+        #expect(advice == "First get its leaders back. martlet cluster reassign t --to 1,2,3")
     }
 
     @Test func `more copies are not advised on brokers that leave or are full`() {

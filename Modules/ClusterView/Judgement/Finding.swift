@@ -411,13 +411,16 @@ public struct Finding: Encodable, Equatable, Sendable {
         let areEnough = brokers.count == ClusterReport.usualCopies
         let first = areEnough ? "" : "When three brokers stay and have room: "
         let target = areEnough ? Words.list(brokers) : "BROKERS"
+        let leaderless = Set(report.leaderless.map(\.topic))
         return report.thinTopics.map { topic in
             let copies = report.copies(of: topic)
             let risk =
                 copies == 1
                 ? "its records are lost with one disk" : "it stops while one broker is away"
+            // Without a leader nothing moves, and a move that waits can prevent a recovery.
+            let later = leaderless.contains(topic.name) ? "First get its leaders back. " : ""
             let reassign =
-                "\(first)martlet cluster reassign "
+                "\(later)\(first)martlet cluster reassign "
                 + ShellWord.topic(topic.name, with: "--to \(target)")
             let wait = """
                 Wait: it gets more by itself, and martlet cluster status shows the moves. If none \
