@@ -212,7 +212,7 @@ extension ClusterClient {
     public func configs(
         ofTopic name: String
     ) async throws(KafkaClientError) -> [ConfigDescription] {
-        let results = try await describeConfigs(ofTopics: [name], keys: nil)
+        let results = try await describeConfigs(ofTopics: [name], keys: nil, synonyms: true)
         return try Self.settings(in: results.first)
     }
 
@@ -246,7 +246,13 @@ extension ClusterClient {
         }
         return result.configs.map {
             // Kafka's source 5: the built-in default.
-            ConfigDescription(name: $0.name, value: $0.value, isDefault: $0.configSource == 5)
+            ConfigDescription(
+                name: $0.name,
+                value: $0.value,
+                isDefault: $0.configSource == 5,
+                // Source 1 is the topic itself.
+                inherited: $0.synonyms.first { $0.source != 1 }?.value
+            )
         }.sorted { $0.name < $1.name }
     }
 
@@ -306,7 +312,8 @@ extension ClusterClient {
 
     private func describeConfigs(
         ofTopics names: [String],
-        keys: [String]?
+        keys: [String]?,
+        synonyms: Bool = false
     ) async throws(KafkaClientError) -> [DescribeConfigsResponse.DescribeConfigsResult] {
         let response: DescribeConfigsResponse = try await retrying { core, done in
             core.anyConnection { result in
@@ -314,6 +321,7 @@ extension ClusterClient {
                 case .failure(let error): done(.failure(error))
                 case .success(let connection):
                     var request = DescribeConfigsRequest()
+                    request.includeSynonyms = synonyms
                     request.resources = names.map {
                         var resource = DescribeConfigsRequest.DescribeConfigsResource()
                         resource.resourceType = 2

@@ -276,6 +276,8 @@ public struct ConfigDescription: Equatable, Sendable {
     public var value: String?
     /// Whether the value is the default and not set for the topic.
     public var isDefault: Bool
+    /// The value that a topic has after a reset; nil if the broker does not tell.
+    public var inherited: String?
 }
 
 /// A partition by the names that Kafka's wire has for it.

@@ -226,10 +226,12 @@ struct MirroredTopics {
         }
         var hasWaitedInVain = false
         for topic in topics {
-            let (key, settings) = ("\(topic.name) \(topic.id)", there[topic.name] ?? [:])
+            let key = "\(topic.name) \(topic.id)"
             let earlier = settled[key] ?? [:]
             // Each try waits for the controllers, and holds up the offsets of groups.
             if hasWaitedInVain, earlier.values.contains(Self.valueInDoubt) { continue }
+            guard let settings = await wanted(for: topic.name, there[topic.name] ?? [:], earlier)
+            else { continue }
             let changed = settings.filter { earlier[$0.key] != $0.value }
             let lost = earlier.filter { settings[$0.key] == nil }
             let new = try await target.adopt(changed, for: topic, resetting: lost.keys.sorted()) {
@@ -271,6 +273,29 @@ struct MirroredTopics {
             }
             settled[key] = settings.merging(left) { $1 }
         }
+    }
+
+    /// The original's own settings, and those without which a reset would delete more here.
+    ///
+    /// The latter seem lost again at each look, so they follow the cluster there. Nil if a cluster
+    /// does not answer: then nothing may be reset.
+    private func wanted(
+        for topic: String,
+        _ own: [String: String],
+        _ earlier: [String: String]
+    ) async -> [String: String]? {
+        let lost = Set(earlier.keys).subtracting(own.keys)
+        guard !lost.isEmpty else { return own }
+        guard let there = try? await source.configs(ofTopic: topic),
+            let here = try? await target.configs(ofTopic: topic)
+        else { return nil }
+        let kept = ShorterRetention.replacements(for: lost, own: own, there: there, here: here)
+        for (name, value) in kept.sorted(by: <) where earlier[name] != value {
+            Terminal.say(
+                "martlet mirror: '\(topic)' gets \(name)=\(value) here, to keep as much as there"
+            )
+        }
+        return kept.merging(own) { $1 }
     }
 
     /// Deals with the settings here by which a copied record would differ from its original.

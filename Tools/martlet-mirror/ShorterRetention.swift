@@ -35,6 +35,26 @@ struct ShorterRetention {
         return needed
     }
 
+    /// What a copy needs for itself if its original has lost some settings.
+    ///
+    /// A reset would give the copy the values of its own cluster, which may keep less.
+    /// - Parameter own: what is still set for the original, and is copied in the same step.
+    static func replacements(
+        for lost: Set<String>,
+        own: [String: String],
+        there: [ConfigDescription],
+        here: [ConfigDescription]
+    ) -> [String: String] {
+        var (original, copy): ([String: String], [String: String]) = ([:], [:])
+        for one in there { original[one.name] = one.value }
+        for one in here { copy[one.name] = lost.contains(one.name) ? one.inherited : one.value }
+        let needed = needed(there: original, here: copy.merging(own) { $1 })
+        // Another policy brings other limits into force.
+        return original.filter { name, value in
+            needed.contains("\(name)=\(value)") && !lost.isDisjoint(with: [name, "cleanup.policy"])
+        }
+    }
+
     /// Compares the topic in both clusters, and warns.
     func warn(from source: ClusterClient, to target: ClusterClient) async {
         guard let text = await warning(there: values(in: source), here: values(in: target)) else {

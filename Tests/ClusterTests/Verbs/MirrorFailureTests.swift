@@ -27,6 +27,7 @@ extension ClusterTests {
                     let pair = Pair(old: old, new: new)
                     try await pair.createLate()
                     try await pair.resetSetting()
+                    try await pair.keepRetention()
                     try await pair.failOnePartition()
                     try await pair.forgetGroup()
                     try await pair.giveUpTopic()
@@ -84,6 +85,25 @@ private struct Pair {
         await #expect(throws: Never.self) {
             try await eventually("it is reset here") { try await settings(target) == [:] }
         }
+    }
+
+    /// A reset there does not bring the shorter retention of this cluster into force.
+    func keepRetention() async throws {
+        try await new.succeed("cluster", "config --config log.retention.ms=7d")
+        try await old.succeed("topic", "alter orders --config retention.ms=9000000000")
+        var topics = topics("orders")
+        func follow(to value: String?) async throws {
+            try await eventually("the copy has \(value ?? "no retention")") {
+                _ = try await topics.look()
+                let own = try await target.ownConfigs(ofTopics: ["orders"])["orders"]
+                return own?["retention.ms"] == value
+            }
+        }
+        try await follow(to: "9000000000")
+        try await old.succeed("topic", "alter orders --reset retention.ms")
+        try await follow(to: "-1")
+        try await new.succeed("cluster", "config --reset log.retention.ms")
+        try await follow(to: nil)
     }
 
     /// Records that are not copied since another partition has failed do not count as copied.
