@@ -18,7 +18,9 @@ extension ModernGroup {
         let memberID = isNew ? request.freshMemberID : request.memberID
         var oldID = memberID
         if let instanceID = request.instanceID {
-            if !isNew, let error = validate(memberID, instanceID: instanceID) { throw error }
+            if !isNew, let error = validate(memberID, instanceID: instanceID, generation: nil) {
+                throw error
+            }
             oldID = instances[instanceID] ?? memberID
         } else if isNew, request.mustReturnWithID {
             throw .memberIDRequired
@@ -164,7 +166,9 @@ extension ModernGroup {
         _ instanceID: String?,
         _ generation: Int32
     ) throws(KafkaError) -> ModernMember {
-        if let error = validate(memberID, instanceID: instanceID) { throw error }
+        if let error = validate(memberID, instanceID: instanceID, generation: generation) {
+            throw error
+        }
         guard let member = members[memberID], member.isClassic else { throw .unknownMemberID }
         guard member.assignment.epoch == generation else { throw .illegalGeneration }
         return member
@@ -176,7 +180,9 @@ extension ModernGroup {
             guard kind == .consumer else { return .unknownMemberID }
             let holder = one.instanceID.flatMap { instances[$0] }
             let memberID = one.memberID.isEmpty ? holder ?? "" : one.memberID
-            if let error = validate(memberID, instanceID: one.instanceID) { return error }
+            if let error = validate(memberID, instanceID: one.instanceID, generation: nil) {
+                return error
+            }
             remove([memberID], now)
             return nil
         }
@@ -225,6 +231,7 @@ extension ModernGroup {
             member.assignment.epoch = epoch
             for partition in member.target { member.assignment.assigned[partition] = epoch }
             renew(&member, context)
+            member.storedGeneration = old.storedGeneration
             put(member, as: old.id)
             owned.append((old.id, read.owned(context.topics)))
         }

@@ -260,7 +260,11 @@ extension ModernGroup {
             let isNameless = committer.memberID.isEmpty && committer.instanceID == nil
             if members.isEmpty || (isNameless && committer.isTransactional) { return nil }
         }
-        if let error = validate(committer.memberID, instanceID: committer.instanceID) {
+        if let error = validate(
+            committer.memberID,
+            instanceID: committer.instanceID,
+            generation: committer.generation
+        ) {
             return error
         }
         guard let member = members[committer.memberID], !member.isAway else {
@@ -290,12 +294,19 @@ extension ModernGroup {
     }
 
     /// Whether a request comes from a member as it is known now.
-    func validate(_ memberID: String, instanceID: String?) -> KafkaError? {
+    ///
+    /// - Parameter generation: the one that the request names; a join or a leave names none.
+    func validate(_ memberID: String, instanceID: String?, generation: Int32?) -> KafkaError? {
         guard let instanceID else { return members[memberID] == nil ? .unknownMemberID : nil }
         guard let holder = instances[instanceID] else { return .unknownMemberID }
         // A classic member that has forgotten its id must join again; a fenced one would give up.
         guard !memberID.isEmpty else { return .unknownMemberID }
-        return holder == memberID ? nil : .fencedInstanceID
+        guard holder != memberID else { return nil }
+        // As in `ClassicGroup.validate`: the former coordinator may not have stored its newest id.
+        guard let stored = members[holder]?.storedGeneration, generation ?? .max > stored else {
+            return .fencedInstanceID
+        }
+        return .unknownMemberID
     }
 }
 

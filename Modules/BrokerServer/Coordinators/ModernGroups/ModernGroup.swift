@@ -27,6 +27,8 @@ struct ModernMember: Sendable {
     var trustedSince = NIODeadline.distantPast
     /// By this factor its short intervals between heartbeats are longer than those of others.
     var slowness = 1
+    /// The generation of a converted group's record, while the member is known only from there.
+    var storedGeneration: Int32?
 
     var isClassic: Bool { subscription.classic != nil }
     var isAway: Bool { assignment.epoch == MemberHeartbeat.away }
@@ -177,6 +179,7 @@ extension ModernGroup {
         let own = member.subscription.classic.map {
             TimeAmount.milliseconds(Int64(max($0.sessionTimeoutMilliseconds, 0)))
         }
+        member.storedGeneration = nil
         member.sessionEnd = context.now.uptime + (own ?? context.timing.sessionTimeout)
     }
 

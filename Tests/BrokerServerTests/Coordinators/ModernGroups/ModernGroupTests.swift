@@ -94,7 +94,7 @@ import Testing
         #expect(driver.group?.epoch == epoch && driver.group?.members.count == 2)
         let old = MemberHeartbeat(memberID: "a", epoch: 2, instanceID: "one")
         #expect(driver.error(old) == .fencedInstanceID)
-        #expect(driver.group?.validate("", instanceID: "one") == .unknownMemberID)
+        #expect(driver.group?.validate("", instanceID: "one", generation: nil) == .unknownMemberID)
         let leaving = [LeavingMember(memberID: "", instanceID: "one")]
         #expect(try driver.table.leave("g", leaving).get() == [nil])
         #expect(try driver.beat("b").assignment == all)
@@ -384,6 +384,40 @@ import Testing
         let restarted = try join(connection: 4)
         #expect(try join(connection: 3).error == .coordinatorLoadInProgress)
         #expect(driver.group?.instances["one"] == restarted.memberID)
+    }
+
+    @Test(arguments: [false, true])
+    func `a new id that was not stored yet is not fenced after a conversion`(isReplaced: Bool)
+        throws
+    {
+        func join(_ id: String) throws -> JoinAnswer {
+            var request = driver.joinRequest(id)
+            request.instanceID = "one"
+            request.partitionCount = { _ in 4 }
+            return try #require(driver.join(request))
+        }
+        func heartbeat(_ id: String, _ generation: Int32) -> KafkaError? {
+            driver.table.heartbeat("g", memberID: id, instanceID: "one", generation: generation)
+        }
+        let stored = try join("")
+        // The partitions have no reader, so the next join begins a rebalance.
+        #expect(driver.sync(stored) == [])
+        let unstored = try join("")
+        driver.failOver()
+        try driver.answer(Driver.joining("new"))
+        #expect(driver.group?.instances["one"] == stored.memberID)
+
+        #expect(heartbeat("older", stored.generation) == .fencedInstanceID)
+        #expect(heartbeat(unstored.memberID, unstored.generation) == .unknownMemberID)
+        #expect(try join(unstored.memberID).error == .unknownMemberID)
+
+        // Once the holder of the place is heard, with either protocol, everybody else is fenced.
+        if isReplaced {
+            try driver.answer(Driver.joining("successor", instance: "one"))
+        } else {
+            #expect(try join("").error == nil)
+        }
+        #expect(heartbeat(unstored.memberID, unstored.generation) == .fencedInstanceID)
     }
 
     @Test func `a converted group is loaded whatever partitions its leader has named`() throws {
