@@ -3,6 +3,7 @@ import Daemon
 import DaemonAssembly
 import Model
 import NIOCore
+import RaftLog
 import Settings
 
 extension BrokerDaemon {
@@ -16,6 +17,22 @@ extension BrokerDaemon {
         options.limits.descriptorLimit = ProcessLimits.openFilesMax()
         options.certificates = { [common] in common.certificates.reports }
         return options
+    }
+}
+
+extension RaftLogOptions {
+    /// Gives one of `count` data directories its share of the files that the process may open.
+    mutating func fit(openFiles limit: Int, directories count: Int) {
+        // Two files count for each partition that was written to since the last checkpoint. It may
+        // have a third for direct writes, and as many again while a checkpoint syncs older ones.
+        // Most descriptors are for clients.
+        let filesMax = min(max(64, limit / 12), 32 << 10)
+        dirtyFilesMax = max(64, filesMax / count)
+        // Early syncs are slow, so they begin only where the limit could be reached without them.
+        let fitting = (limit - 4096) / 3
+        extraDirtyFilesMax = max(0, fitting - filesMax) / count
+        let readFilesMax = min(openFilesMax, limit / 16)
+        openFilesMax = max(32, readFilesMax / count)
     }
 }
 

@@ -156,16 +156,7 @@ public final class BrokerDaemon: Sendable {
     func logOptions(_ options: inout RaftLogOptions) {
         let count = settings.dataDirectories.count
         options.delaysSegments = true
-        // Two files count for each partition that was written to since the last checkpoint. It may
-        // have a third for direct writes, and as many again while a checkpoint syncs older ones.
-        // Most descriptors are for clients.
-        let filesMax = min(max(64, ProcessLimits.openFilesMax() / 12), 32 << 10)
-        options.dirtyFilesMax = max(64, filesMax / count)
-        // Early syncs are slow, so they begin only where the limit could be reached without them.
-        let fitting = (ProcessLimits.openFilesMax() - 4096) / 3
-        options.extraDirtyFilesMax = max(0, fitting - filesMax) / count
-        let readFilesMax = min(options.openFilesMax, ProcessLimits.openFilesMax() / 16)
-        options.openFilesMax = max(32, readFilesMax / count)
+        options.fit(openFiles: ProcessLimits.openFilesMax(), directories: count)
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }
 
