@@ -49,6 +49,8 @@ final class QuotaBucket: Sendable {
     /// Takes back what was counted for something that has not happened.
     func refund(_ amount: Int) {
         _ = end.wrappingSubtract(nanoseconds(toEarn: amount), ordering: .relaxed)
+        // A debt stops at `waitMax`, so refunds can be far more than was counted, and wrap around.
+        _ = end.max(-Self.window, ordering: .relaxed)
     }
 
     private func nanoseconds(toEarn amount: Int) -> Int64 {
