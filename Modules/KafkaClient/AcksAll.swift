@@ -6,7 +6,7 @@ extension TopicDescription {
     ///
     /// - Parameter copiesMin: what ``minInsyncReplicas`` is for the topic; nil if that is unknown.
     public func refusalOfAcksAll(copiesMin: Int?) -> String? {
-        guard let copiesMin, let copies = partitions.map(\.replicas.count).min(),
+        guard !isInternal, let copiesMin, let copies = partitions.map(\.replicas.count).min(),
             copies < copiesMin
         else { return nil }
         return "with acks=all: \(minInsyncReplicas) is \(copiesMin), and there "

@@ -250,7 +250,8 @@ extension ClusterMetadata {
     public func health(knowing leaders: LeaderTable) -> ClusterHealth {
         var health = ClusterHealth()
         for topic in topics {
-            let copiesMin = configs(of: topic).minInsyncReplicas
+            // Only producers wait for more than a majority, and internal topics have none.
+            let copiesMin = topic.name.isInternal ? 1 : configs(of: topic).minInsyncReplicas
             for info in topic.partitions {
                 let wanted = info.reassignment?.original.count ?? info.replicas.count
                 // A copy that is being filled does not stand in for one that is lost or away.

@@ -195,6 +195,19 @@ import Testing
         #expect(cluster.metadata.health.isServing && !cluster.metadata.health.isWell)
     }
 
+    @Test func `an internal topic never counts as refusing acks=all`() {
+        var cluster = Cluster.withBrokers(1)
+        let creation = TopicCreation(
+            name: .consumerOffsets,
+            topicID: TopicID(uuid(1)),
+            assignments: [[1]],
+            configs: TopicConfigs([ConfigEntry("min.insync.replicas", "2")])
+        )
+        cluster.apply(.createTopic(creation))
+        #expect(cluster.metadata.partitionCount == 1)
+        #expect(cluster.metadata.health.refusingAcksAll == 0)
+    }
+
     @Test func `what all brokers want of acks=all counts, too`() throws {
         var cluster = Cluster.withBrokers(1)
         try cluster.createTopic("single", 1, [[1]])

@@ -20,7 +20,9 @@ extension Shard {
                 partition.retention.recordsMax = Int64(options.cleaningKeysMax / 2)
             }
         }
-        partition.copiesMin = (configs ?? .defaults).minInsyncReplicas
+        if partition.holdsClientRecords {
+            partition.copiesMin = (configs ?? .defaults).minInsyncReplicas
+        }
         partition.recordRules = RecordRules(
             configs ?? .defaults,
             messageBytesMax: partition.messageBytesMax

@@ -84,7 +84,8 @@ public struct ClusterReport: Sendable {
         var (copiesMin, leaving) = (earlier?.copiesMin ?? [:], earlier?.leavingBrokers ?? [])
         var deadLetterTopics = earlier?.deadLetterTopics ?? [:]
         if earlier == nil {
-            copiesMin = try await values(of: minInsyncReplicas, client, cluster.topics)
+            let ofClients = cluster.topics.filter { !$0.isInternal }
+            copiesMin = try await values(of: minInsyncReplicas, client, ofClients)
                 .compactMapValues { Int($0) }
             let key = TopicConfig.martletDeadLetterTopic.name
             deadLetterTopics = try await values(of: key, client, cluster.topics)
