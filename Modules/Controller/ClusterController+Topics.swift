@@ -71,7 +71,7 @@ extension ClusterController {
         }
         try Self.requireMajorities(assignments, metadata)
         try requireUnusedGroupIDs()
-        // The topic with the groups' offsets is needed even on full brokers.
+        // The internal topics are needed even on full brokers.
         if !valid.name.isInternal { try placing.checkCapacity(for: assignments, in: metadata) }
         var created = CreatedTopic(
             name: topic.name,
@@ -356,12 +356,7 @@ extension ClusterController {
                 """
             )
         }
-        guard increase.count <= TopicValidation.partitionsMax else {
-            throw RequestFailure(
-                .invalidPartitions,
-                "Number of partitions must not be larger than \(TopicValidation.partitionsMax)."
-            )
-        }
+        try TopicValidation.requireAllowed(partitions: Int(increase.count))
         // The replacement of an only copy may never end, also if that copy works again.
         guard topic.partitions.allSatisfy({ $0.reassignment == nil || $0.brokers.count == 1 })
         else {

@@ -85,6 +85,16 @@ enum TopicValidation {
         )
     }
 
+    /// Refuses more partitions than a topic can have.
+    static func requireAllowed(partitions: Int) throws(RequestFailure) {
+        guard partitions <= partitionsMax else {
+            throw RequestFailure(
+                .invalidPartitions,
+                "Number of partitions must not be larger than \(partitionsMax)."
+            )
+        }
+    }
+
     private static func validate(partitions: Int, replicas: Int) throws(RequestFailure) {
         guard partitions > 0 else {
             throw RequestFailure(
@@ -92,12 +102,7 @@ enum TopicValidation {
                 "Number of partitions must be larger than 0."
             )
         }
-        guard partitions <= partitionsMax else {
-            throw RequestFailure(
-                .invalidPartitions,
-                "Number of partitions must not be larger than \(partitionsMax)."
-            )
-        }
+        try requireAllowed(partitions: partitions)
         guard replicas > 0, replicas <= replicasMax else {
             throw RequestFailure(
                 .invalidReplicationFactor,
@@ -116,12 +121,7 @@ enum TopicValidation {
         holding: [BrokerID] = [],
         in metadata: ClusterMetadata
     ) throws(RequestFailure) -> [[BrokerID]] {
-        guard assignments.count <= partitionsMax else {
-            throw RequestFailure(
-                .invalidPartitions,
-                "Number of partitions must not be larger than \(partitionsMax)."
-            )
-        }
+        try requireAllowed(partitions: assignments.count)
         var lists: [[BrokerID]] = []
         for partition in first..<first + assignments.count {
             guard let brokers = assignments["\(partition)"] else {

@@ -26,7 +26,7 @@ public struct BrokerConfig: Equatable, Sendable {
             "num.partitions",
             .int,
             "1",
-            .integer(1...10_000),
+            .integer(1...Int64(TopicInfo.partitionsMax)),
             .acts,
             "How many partitions a topic gets if its creator names no number."
         ),

@@ -57,7 +57,7 @@ public struct ChangeRecord: Codable, Equatable, Sendable {
     /// A sentence for people: the line in the journal.
     public var text: String
 
-    /// The most bytes of `text`; what is longer is cut.
+    /// The most bytes of `text` before the name of the user; what is longer is cut.
     ///
     /// A line of the journal takes 16 KiB.
     public static let textBytesMax = 15 << 10

@@ -14,7 +14,7 @@ public struct ConfigEntry: Codable, Equatable, Sendable {
     }
 }
 
-/// The settings of a topic that differ from the defaults.
+/// The settings that were given to a topic; all others have their defaults.
 ///
 /// Those of all brokers, and the limits of a quota, have the same form.
 ///

@@ -36,7 +36,7 @@ enum RecoveryHandlers {
             return answer(request, (places ?? []).map { ($0, .invalidRequest, text) })
         }
         if body.electionType == preferred {
-            let time = TimeAmount.milliseconds(Int64(max(0, min(body.timeoutMs, 30_000))))
+            let time = TimeAmount.milliseconds(Int64(max(0, body.timeoutMs)))
             return PreferredElection.hold(places, atMost: time, broker) { answer(request, $0) }
         }
         guard [unclean, empty].contains(body.electionType), let places, !places.isEmpty,
