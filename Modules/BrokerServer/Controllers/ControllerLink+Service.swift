@@ -254,6 +254,15 @@ extension ControllerLink {
         }
     }
 
+    /// Reads pulled metadata away from the actor: it can take seconds, and heartbeats must go on.
+    @concurrent
+    private static func decode(
+        _ answer: GetTopicMetadataResponse,
+        snapshot: String
+    ) async throws -> MetadataUpdate {
+        try MetadataUpdate(answer, snapshot: snapshot)
+    }
+
     /// Brings this broker's copy of the metadata up to date.
     private func pull(for broker: BrokerReference) async {
         do {
@@ -272,7 +281,7 @@ extension ControllerLink {
                 if answer.page == 0 { snapshot = "" }
                 snapshot += answer.snapshot
             }
-            let update = try MetadataUpdate(answer, snapshot: snapshot)
+            let update = try await Self.decode(answer, snapshot: snapshot)
             try await broker.run { $0.apply(update) }
             BrokerLogLines.metadataPulled(answer.version, full: answer.full, logger)
         } catch let error as MetadataUpdate.Unreadable {
