@@ -1,8 +1,8 @@
 import Backup
-import KafkaClient
 import Testing
 import ToolSupport
 
+@testable import KafkaClient
 @testable import MirrorVerb
 @testable import RestoreVerb
 
@@ -59,6 +59,25 @@ import ToolSupport
         #expect(needed("compact", here: "1") == ["delete.retention.ms=30"])
         #expect(needed("compact", here: "30").isEmpty)
         #expect(needed("delete", here: "1").isEmpty)
+    }
+
+    /// A topic in a cluster that has the policy "delete" and a short retention.
+    private func configs(policy: String, retention: String = "-1") -> [ConfigDescription] {
+        [("cleanup.policy", policy, "delete"), ("retention.ms", retention, "7")].map {
+            ConfigDescription(name: $0.0, value: $0.1, isDefault: false, inherited: $0.2)
+        }
+    }
+
+    @Test func `a copy that loses its limit gets the policy of a compacted original`() {
+        func replacements(for lost: String, policyHere: String) -> [String: String] {
+            let (there, here) = (configs(policy: "compact"), configs(policy: policyHere))
+            return ShorterRetention.replacements(for: [lost], own: [:], there: there, here: here)
+        }
+        let policy = ["cleanup.policy": "compact"]
+        #expect(replacements(for: "retention.ms", policyHere: "delete") == policy)
+        // It stays at the next look.
+        #expect(replacements(for: "cleanup.policy", policyHere: "compact") == policy)
+        #expect(replacements(for: "segment.ms", policyHere: "delete").isEmpty)
     }
 
     /// Each of the two steps may also have a setting that the copy refuses.

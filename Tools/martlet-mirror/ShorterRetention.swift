@@ -9,6 +9,8 @@ struct ShorterRetention {
     /// The same for the copy.
     let ownHere: [String: String]
 
+    private static let limits = ["retention.bytes", "retention.ms"]
+
     /// The settings there, as `name=value`, without which the copy deletes more.
     ///
     /// Both arguments hold the values that are in force for one topic.
@@ -16,7 +18,6 @@ struct ShorterRetention {
         guard let policy = there["cleanup.policy"], let own = here["cleanup.policy"] else {
             return []
         }
-        let limits = ["retention.bytes", "retention.ms"]
         // Without a limit, the policy "delete" deletes nothing.
         let ways = limits.allSatisfy { here[$0] == "-1" } ? ["compact"] : ["compact", "delete"]
         let cleansMore = ways.contains { own.contains($0) && !policy.contains($0) }
@@ -49,9 +50,13 @@ struct ShorterRetention {
         for one in there { original[one.name] = one.value }
         for one in here { copy[one.name] = lost.contains(one.name) ? one.inherited : one.value }
         let needed = needed(there: original, here: copy.merging(own) { $1 })
+        // The limits of an original that is only compacted say nothing: its policy keeps records.
+        let needsPolicy =
+            needed.contains("cleanup.policy=compact") && !lost.isDisjoint(with: limits)
         // Another policy brings other limits into force.
+        let needsAll = needsPolicy || lost.contains("cleanup.policy")
         return original.filter { name, value in
-            needed.contains("\(name)=\(value)") && !lost.isDisjoint(with: [name, "cleanup.policy"])
+            needed.contains("\(name)=\(value)") && (needsAll || lost.contains(name))
         }
     }
 
