@@ -80,6 +80,18 @@ import ToolSupport
         #expect(replacements(for: "segment.ms", policyHere: "delete").isEmpty)
     }
 
+    @Test(arguments: ["delete", "compact,delete"])
+    func `a new policy does not bring a shorter limit into force`(policy: String) {
+        let kept = ShorterRetention.replacements(
+            for: [],
+            own: ["cleanup.policy": policy],
+            hasNewPolicy: true,
+            there: configs(policy: policy),
+            here: configs(policy: "compact", retention: "7")
+        )
+        #expect(kept == ["retention.ms": "-1"])
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

@@ -230,7 +230,8 @@ struct MirroredTopics {
             let earlier = settled[key] ?? [:]
             // Each try waits for the controllers, and holds up the offsets of groups.
             if hasWaitedInVain, earlier.values.contains(Self.valueInDoubt) { continue }
-            guard let settings = await wanted(for: topic.name, there[topic.name] ?? [:], earlier)
+            let original = there[topic.name] ?? [:]
+            guard let settings = await wanted(for: topic.name, original, settled[key])
             else { continue }
             let changed = settings.filter { earlier[$0.key] != $0.value }
             let lost = earlier.filter { settings[$0.key] == nil }
@@ -275,21 +276,29 @@ struct MirroredTopics {
         }
     }
 
-    /// The original's own settings, and those without which a reset would delete more here.
+    /// The original's own settings, and those without which a change would delete more here.
     ///
     /// The latter seem lost again at each look, so they follow the cluster there. Nil if a cluster
-    /// does not answer: then nothing may be reset.
+    /// does not answer: then nothing may be changed.
     private func wanted(
         for topic: String,
         _ own: [String: String],
-        _ earlier: [String: String]
+        _ earlier: [String: String]?
     ) async -> [String: String]? {
+        guard let earlier else { return own }
         let lost = Set(earlier.keys).subtracting(own.keys)
-        guard !lost.isEmpty else { return own }
+        let hasNewPolicy = own["cleanup.policy"] != earlier["cleanup.policy"]
+        guard !lost.isEmpty || hasNewPolicy else { return own }
         guard let there = try? await source.configs(ofTopic: topic),
             let here = try? await target.configs(ofTopic: topic)
         else { return nil }
-        let kept = ShorterRetention.replacements(for: lost, own: own, there: there, here: here)
+        let kept = ShorterRetention.replacements(
+            for: lost,
+            own: own,
+            hasNewPolicy: hasNewPolicy,
+            there: there,
+            here: here
+        )
         for (name, value) in kept.sorted(by: <) where earlier[name] != value {
             Terminal.say(
                 "martlet mirror: '\(topic)' gets \(name)=\(value) here, to keep as much as there"

@@ -36,13 +36,14 @@ struct ShorterRetention {
         return needed
     }
 
-    /// What a copy needs for itself if its original has lost some settings.
+    /// What a copy needs for itself if its original has lost settings, or has a new policy.
     ///
     /// A reset would give the copy the values of its own cluster, which may keep less.
     /// - Parameter own: what is still set for the original, and is copied in the same step.
     static func replacements(
         for lost: Set<String>,
         own: [String: String],
+        hasNewPolicy: Bool = false,
         there: [ConfigDescription],
         here: [ConfigDescription]
     ) -> [String: String] {
@@ -54,7 +55,7 @@ struct ShorterRetention {
         let needsPolicy =
             needed.contains("cleanup.policy=compact") && !lost.isDisjoint(with: limits)
         // Another policy brings other limits into force.
-        let needsAll = needsPolicy || lost.contains("cleanup.policy")
+        let needsAll = hasNewPolicy || needsPolicy || lost.contains("cleanup.policy")
         return original.filter { name, value in
             needed.contains("\(name)=\(value)") && (needsAll || lost.contains(name))
         }
