@@ -47,7 +47,7 @@ import Testing
 
     @Test func `more copies are advised only for the time when the topic has leaders`() {
         let advice = Finding.all(report(full: [4], leader: -1)).last?.advice
-        #expect(advice == "First get its leaders back. martlet cluster reassign t --to 1,2,3")
+        #expect(advice == "First get its leaders back. Then: martlet cluster reassign t --to 1,2,3")
     }
 
     @Test func `more copies are not advised on brokers that leave or are full`() {

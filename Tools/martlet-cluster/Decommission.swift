@@ -120,13 +120,13 @@ struct Decommission: ToolCommand {
                 if plan.blockedCount > 0, plan.moveCount == 0 { throw failure(plan) }
                 return print("the controllers go on by themselves")
             }
-            // What is blocked may wait for a move that is under way.
-            if plan.blockedCount > 0, idleLooks >= Self.idleLooksMax { throw failure(plan) }
             if idleLooks > 0, idleLooks.isMultiple(of: Self.idleLooksMax) {
                 let stalled = await stalledMoves(client)
                 if let stalled, stalled != saidStalled { Terminal.say(stalled) }
                 saidStalled = stalled
             }
+            // What is blocked may wait for a move that is under way.
+            if plan.blockedCount > 0, idleLooks >= Self.idleLooksMax { throw failure(plan) }
             try await Task.sleep(for: .milliseconds(500))
             plan = try await look(client)
         }

@@ -218,6 +218,7 @@ public struct Finding: Encodable, Equatable, Sendable {
             // With fewer, its copies could not go anywhere else.
             let remove =
                 report.cluster.brokers.count < ClusterReport.usualCopies
+                    || report.leavingBrokers.contains(broker)
                 ? "" : "; or, to go on without it: martlet cluster decommission \(broker)"
             return Finding(
                 what: "Broker \(broker)\(address) is away, with copies of "
@@ -418,7 +419,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                 copies == 1
                 ? "its records are lost with one disk" : "it stops while one broker is away"
             // Without a leader nothing moves, and a move that waits can prevent a recovery.
-            let later = leaderless.contains(topic.name) ? "First get its leaders back. " : ""
+            let later = leaderless.contains(topic.name) ? "First get its leaders back. Then: " : ""
             let reassign =
                 "\(later)\(first)martlet cluster reassign "
                 + ShellWord.topic(topic.name, with: "--to \(target)")
