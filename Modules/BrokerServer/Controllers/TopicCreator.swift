@@ -143,12 +143,9 @@ final class TopicCreator {
             replicas: defaultReplicationFactor
         )
         // Counted before the answer, so that the request's next topic has to wait.
-        let count = Int(defaultPartitions)
-        request.countMutations(count)
-        let bucket = request.connection.broker.quotas.share(of: request.clientID, request.principal)
-            .mutation
+        let charge = request.countMutations(Int(defaultPartitions))
         create(topic, for: request.requester) { code in
-            if Self.lacksRoom(code) { bucket?.refund(count) }
+            if Self.lacksRoom(code) { charge?.refund() }
             // Others may pass: a broker comes back, the controllers elect their leader.
             if code == KafkaError.policyViolation.rawValue { refused(.policyViolation) }
         }

@@ -28,22 +28,22 @@ enum CreatePartitionsHandler {
             }
             return counts[topic.name] == 1
         }
+        var charges: [QuotaBucket.Charge?] = []
         if !body.validateOnly {
-            let allowed = request.allowedMutations(topics) { cost(of: $0, broker) }
-            for topic in topics[allowed...] {
+            charges = request.allowedMutations(topics) { cost(of: $0, broker) }
+            for topic in topics[charges.count...] {
                 refused[topic.name] = NamedResult(
                     name: topic.name,
                     errorCode: KafkaError.throttlingQuotaExceeded.rawValue,
                     message: KafkaRequest.mutationRefusal
                 )
             }
-            topics.removeSubrange(allowed...)
+            topics.removeSubrange(charges.count...)
         }
         guard let controllers = broker.controllers, !topics.isEmpty else {
             return answer(request, body, refused)
         }
         let timeout = TimeAmount.timeout(body.timeoutMs)
-        let costs: [Int] = body.validateOnly ? [] : topics.map { cost(of: $0, broker) }
         let order = ControllerCreatePartitionsRequest(
             topics: topics.map { increase($0, broker) },
             validateOnly: body.validateOnly,
@@ -60,9 +60,9 @@ enum CreatePartitionsHandler {
                 answer(request, body, byName(results, refused))
             case .success(let response):
                 let results = byName(response.topics, refused)
-                for (topic, count) in zip(topics, costs) {
+                for (topic, charge) in zip(topics, charges) {
                     let code = results[topic.name]?.errorCode ?? 0
-                    request.refundMutations(count, ifRefusedWith: code)
+                    charge?.refund(ifRefusedWith: code)
                 }
                 let grown = topics.filter { results[$0.name]?.errorCode == 0 }
                 guard !body.validateOnly, !grown.isEmpty else {

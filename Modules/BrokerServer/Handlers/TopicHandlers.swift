@@ -16,14 +16,13 @@ enum TopicHandlers {
             reading: &reader,
             version: request.version
         )
-        var (topics, refused) = check(body, broker, request)
+        var (topics, charges, refused) = check(body, broker, request)
         guard !topics.isEmpty, let controllers = broker.controllers else {
             return answer(broker, request, body, refused, [:])
         }
         // A trial can be repeated without end, and its answer is a hundred times as long as it is.
         if body.validateOnly { request.connection.holdBack(behind: request) }
         let timeout = TimeAmount.timeout(body.timeoutMs)
-        let costs: [Int] = body.validateOnly ? [] : topics.map { cost(of: $0, broker) }
         let order = ControllerCreateTopicsRequest(
             topics: topics,
             validateOnly: body.validateOnly,
@@ -41,9 +40,9 @@ enum TopicHandlers {
                     response.topics.map { ($0.name, $0) },
                     uniquingKeysWith: { $1 }
                 )
-                for (topic, count) in zip(topics, costs) {
+                for (topic, charge) in zip(topics, charges) {
                     let code = created[topic.name]?.errorCode ?? 0
-                    request.refundMutations(count, ifRefusedWith: code)
+                    charge?.refund(ifRefusedWith: code)
                 }
                 let names = response.topics.filter { $0.errorCode == 0 }.map(\.name)
                 guard !body.validateOnly, !names.isEmpty else {
@@ -58,12 +57,12 @@ enum TopicHandlers {
         }
     }
 
-    /// The topics that the controllers are asked for, and why the others are refused here.
+    /// The topics that the controllers are asked for, their cost, and why the others are refused.
     private static func check(
         _ body: CreateTopicsRequest,
         _ broker: Broker,
         _ request: KafkaRequest
-    ) -> (topics: [NewTopic], refused: [String: (KafkaError, String)]) {
+    ) -> ([NewTopic], [QuotaBucket.Charge?], refused: [String: (KafkaError, String)]) {
         var refused: [String: (KafkaError, String)] = [:]
         var topics: [NewTopic] = []
         let mayCreateAll = request.access.operations(on: .cluster).contains(.create)
@@ -88,14 +87,15 @@ enum TopicHandlers {
             refused[name] = (.invalidRequest, "the topic is named more than once")
         }
         topics.removeAll { refused[$0.name] != nil }
+        var charges: [QuotaBucket.Charge?] = []
         if !body.validateOnly {
-            let allowed = request.allowedMutations(topics) { cost(of: $0, broker) }
-            for topic in topics[allowed...] {
+            charges = request.allowedMutations(topics) { cost(of: $0, broker) }
+            for topic in topics[charges.count...] {
                 refused[topic.name] = (.throttlingQuotaExceeded, KafkaRequest.mutationRefusal)
             }
-            topics.removeSubrange(allowed...)
+            topics.removeSubrange(charges.count...)
         }
-        return (topics, refused)
+        return (topics, charges, refused)
     }
 
     /// How many partitions count for the quota; what exists already is refused, and costs nothing.
@@ -272,7 +272,7 @@ extension TopicHandlers {
             let results = refused.map { $0 ?? deleted.popFirst() }
             TopicHandlers.answer(request, wanted, results)
         }
-        let allowed = request.allowedMutations(rest) { partitionCount(of: $0, broker) }
+        let allowed = request.allowedMutations(rest) { partitionCount(of: $0, broker) }.count
         let postponed = rest[allowed...].map { topic in
             DeletedTopic(
                 name: topic.name ?? "",

@@ -30,27 +30,37 @@ final class QuotaBucket: Sendable {
     var amountMax: Int { Int(min(max(rate * Double(Self.windowSeconds), 1), 1e15)) }
 
     /// Counts what is used, and says how long the client has to wait now.
-    func use(_ amount: Int, at now: NIODeadline) -> TimeAmount {
+    func use(_ amount: Int, at now: NIODeadline) -> TimeAmount { add(amount, at: now).wait }
+
+    /// Counts something that may yet be refused.
+    func charge(_ amount: Int, at now: NIODeadline) -> Charge {
+        Charge(bucket: self, nanoseconds: add(amount, at: now).added)
+    }
+
+    private func add(_ amount: Int, at now: NIODeadline) -> (wait: TimeAmount, added: Int64) {
         let now = Int64(clamping: now.uptimeNanoseconds)
         let cost = nanoseconds(toEarn: amount)
         var before = end.load(ordering: .relaxed)
         while true {
-            let after = min(max(before, now - Self.window) + cost, now + waitMax)
+            let start = max(before, now - Self.window)
+            let after = min(start + cost, now + waitMax)
             let result = end.weakCompareExchange(
                 expected: before,
                 desired: after,
                 ordering: .relaxed
             )
-            if result.exchanged { return .nanoseconds(max(0, after - now)) }
+            if result.exchanged { return (.nanoseconds(max(0, after - now)), after - start) }
             before = result.original
         }
     }
 
-    /// Takes back what was counted for something that has not happened.
-    func refund(_ amount: Int) {
-        _ = end.wrappingSubtract(nanoseconds(toEarn: amount), ordering: .relaxed)
-        // A debt stops at `waitMax`, so refunds can be far more than was counted, and wrap around.
-        _ = end.max(-Self.window, ordering: .relaxed)
+    /// What was added to a debt: less than the cost, if the debt has reached the longest wait.
+    struct Charge {
+        fileprivate let bucket: QuotaBucket
+        fileprivate let nanoseconds: Int64
+
+        /// Takes it back, because it was for something that has not happened; only once.
+        func refund() { _ = bucket.end.wrappingSubtract(nanoseconds, ordering: .relaxed) }
     }
 
     private func nanoseconds(toEarn amount: Int) -> Int64 {

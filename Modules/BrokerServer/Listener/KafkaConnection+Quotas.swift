@@ -174,43 +174,35 @@ extension KafkaRequest {
         }
     }
 
-    /// How many of some changes, from the first on, the client may make now; these are counted.
+    /// Counts the changes, from the first on, that the client may make now.
     ///
     /// As in Kafka, one change may exceed the quota, and the next has to wait until it is paid.
     ///
     /// - Parameter size: how many partitions a change creates or deletes.
-    func allowedMutations<Change>(_ changes: [Change], _ size: (Change) -> Int) -> Int {
+    /// - Returns: a charge for each change that is allowed; nil where it costs nothing.
+    func allowedMutations<Change>(
+        _ changes: [Change],
+        _ size: (Change) -> Int
+    ) -> [QuotaBucket.Charge?] {
         guard !connection.broker.quotas.areNone,
             let bucket = connection.share(of: clientID).mutation
-        else { return changes.count }
+        else { return changes.map { _ in nil } }
         let now = NIODeadline.now()
-        for (place, change) in changes.enumerated() {
+        var charges: [QuotaBucket.Charge?] = []
+        for change in changes {
             let count = size(change)
-            guard count > 0 else { continue }
-            guard !knowsMutationQuota || bucket.use(0, at: now) == .zero else { return place }
+            if count > 0, knowsMutationQuota, bucket.use(0, at: now) > .zero { break }
             // More partitions than a topic can have are refused later: they cost nothing here.
-            if count <= TopicInfo.partitionsMax { _ = bucket.use(count, at: now) }
+            let isFree = count <= 0 || count > TopicInfo.partitionsMax
+            charges.append(isFree ? nil : bucket.charge(count, at: now))
         }
-        return changes.count
-    }
-
-    /// Takes back what `allowedMutations` has counted for a change, if the controllers refused it.
-    ///
-    /// Other errors leave it open whether the change was made, perhaps by an earlier try.
-    func refundMutations(_ partitions: Int, ifRefusedWith code: Int16) {
-        let refusals: [KafkaError] = [
-            .invalidReplicationFactor, .invalidReplicaAssignment, .invalidConfig, .policyViolation,
-        ]
-        guard !connection.broker.quotas.areNone, partitions <= TopicInfo.partitionsMax,
-            refusals.contains(where: { $0.rawValue == code })
-        else { return }
-        connection.broker.quotas.share(of: clientID, principal).mutation?.refund(partitions)
+        return charges
     }
 
     /// Counts the partitions of a topic that is created at its first use.
-    func countMutations(_ partitions: Int) {
-        guard !connection.broker.quotas.areNone else { return }
-        _ = connection.share(of: clientID).mutation?.use(partitions, at: .now())
+    func countMutations(_ partitions: Int) -> QuotaBucket.Charge? {
+        guard !connection.broker.quotas.areNone else { return nil }
+        return connection.share(of: clientID).mutation?.charge(partitions, at: .now())
     }
 
     /// For how many milliseconds the client may change no more partitions.
@@ -222,6 +214,18 @@ extension KafkaRequest {
 
     /// What is said of a change that has to wait.
     static let mutationRefusal = "more partitions are created and deleted than the quota allows"
+}
+
+extension QuotaBucket.Charge {
+    /// Takes back what `allowedMutations` has counted for a change, if the controllers refused it.
+    ///
+    /// Other errors leave it open whether the change was made, perhaps by an earlier try.
+    func refund(ifRefusedWith code: Int16) {
+        let refusals: [KafkaError] = [
+            .invalidReplicationFactor, .invalidReplicaAssignment, .invalidConfig, .policyViolation,
+        ]
+        if refusals.contains(where: { $0.rawValue == code }) { refund() }
+    }
 }
 
 extension KafkaResponse {
