@@ -71,6 +71,12 @@ enum TopicHandlers {
                 refused[topic.name] = (.topicAuthorizationFailed, AccessDenial.message)
                 continue
             }
+            // All users depend on its copies, and no limit of the brokers counts for it.
+            if TopicName(topic.name)?.isInternal == true, !request.allows(.alter, .cluster) {
+                let message = "Creating an internal topic needs the right to alter the cluster."
+                refused[topic.name] = (.topicAuthorizationFailed, message)
+                continue
+            }
             switch newTopic(topic, broker) {
             case .success(let new):
                 let target = new.configs[TopicConfig.martletDeadLetterTopic.name]
