@@ -112,12 +112,15 @@ extension Broker {
     /// The brokers that could begin to lead a partition without this one hearing of it.
     private func unreportedBrokers() -> Set<BrokerID> {
         let standing = controllers?.standing
-        if standing == .leaderless || standing == .unreachable { return brokersOfOtherPartitions() }
         let offline = metadata.cluster.brokers.filter { !$0.isOnline }.map(\.id)
         // So many can also elect leaders for the partitions that have a copy here.
-        if metadata.isHalfOfBrokers(offline.count) {
-            return Set(offline).subtracting([options.brokerID])
+        let otherSide =
+            metadata.isHalfOfBrokers(offline.count)
+            ? Set(offline).subtracting([options.brokerID]) : []
+        if standing == .leaderless || standing == .unreachable {
+            return brokersOfOtherPartitions().union(otherSide)
         }
+        guard otherSide.isEmpty else { return otherSide }
         return offline.isEmpty ? [] : brokersOfOtherPartitions().intersection(offline)
     }
 

@@ -74,6 +74,11 @@ import Testing
         others.stopped = []
         for _ in 0..<2 { broker.pollLeaders() }
         #expect(broker.metadata.missesHalfOfBrokers)
+
+        // Clients must still be told of them when the controllers are gone, too.
+        broker.played.standing = .unreachable
+        for _ in 0..<2 * LeaderPoll.looksAfter { broker.pollLeaders() }
+        #expect(broker.metadata.missesHalfOfBrokers)
     }
 
     @Test func `it begins after a while without controllers, and ends a while after`() {
