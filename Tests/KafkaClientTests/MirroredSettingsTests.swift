@@ -80,6 +80,17 @@ import ToolSupport
         #expect(replacements(for: "segment.ms", policyHere: "delete").isEmpty)
     }
 
+    @Test(arguments: ["1", "7"])
+    func `a reset that shortens no limit does not compact the copy`(retention: String) {
+        let kept = ShorterRetention.replacements(
+            for: ["retention.ms"],
+            own: [:],
+            there: configs(policy: "compact"),
+            here: configs(policy: "delete", retention: retention)
+        )
+        #expect(kept.isEmpty)
+    }
+
     @Test(arguments: ["delete", "compact,delete"])
     func `a new policy does not bring a shorter limit into force`(policy: String) {
         let kept = ShorterRetention.replacements(

@@ -28,12 +28,16 @@ struct ShorterRetention {
             names += ["delete.retention.ms", "min.compaction.lag.ms"]
         }
         for name in names {
-            guard let kept = Int64(there[name] ?? ""), let limit = Int64(here[name] ?? ""),
-                limit >= 0, kept < 0 || kept > limit
-            else { continue }
+            guard let kept = there[name], isShorter(here[name], than: kept) else { continue }
             needed.append("\(name)=\(kept)")
         }
         return needed
+    }
+
+    /// Compares two limits; a negative one is no limit.
+    private static func isShorter(_ limit: String?, than other: String?) -> Bool {
+        guard let limit = Int64(limit ?? ""), let other = Int64(other ?? "") else { return false }
+        return limit >= 0 && (other < 0 || other > limit)
     }
 
     /// What a copy needs for itself if its original has lost settings, or has a new policy.
@@ -52,8 +56,13 @@ struct ShorterRetention {
         for one in here { copy[one.name] = lost.contains(one.name) ? one.inherited : one.value }
         let needed = needed(there: original, here: copy.merging(own) { $1 })
         // The limits of an original that is only compacted say nothing: its policy keeps records.
+        // But it also deletes the older values of keys, so it is only for a limit that shrinks.
         let needsPolicy =
-            needed.contains("cleanup.policy=compact") && !lost.isDisjoint(with: limits)
+            needed.contains("cleanup.policy=compact")
+            && here.contains { one in
+                limits.contains(one.name) && lost.contains(one.name)
+                    && isShorter(one.inherited, than: one.value)
+            }
         // Another policy brings other limits into force.
         let needsAll = hasNewPolicy || needsPolicy || lost.contains("cleanup.policy")
         return original.filter { name, value in
