@@ -41,6 +41,26 @@ extension CopyTests {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror names a change that waits for the right to read settings`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let all = TopicChoice([])
+        var topics = MirroredTopics(from: source, to: target, all, replicationFactor: nil)
+        _ = try await topics.look()
+        let new = ["cleanup.policy": "compact"]
+        await there.with { $0.settings = [new] }
+        await here.with { $0.hiddenSettings = ["orders"] }
+        _ = try await topics.look()
+        #expect(topics.lacking == ["changed settings of 'orders'"])
+
+        await here.with { $0.hiddenSettings = [] }
+        _ = try await topics.look()
+        #expect(topics.lacking.isEmpty)
+        #expect(await here.with { $0.settings.last } == new)
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror that runs waits for a new certificate or token`() {
         #expect(KafkaClientError.encryption(address: "b1:9094", reason: "expired").isPassing)
         #expect(KafkaClientError.login(address: "b1:9093", reason: "expired").isPassing)

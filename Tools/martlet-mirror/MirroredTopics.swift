@@ -38,6 +38,8 @@ struct MirroredTopics {
     private var postponed: [String: String] = [:]
     /// The settings there that were refused here, by the name of the topic.
     private var refused: [String: [String: String]] = [:]
+    /// The topics whose settings stay as they are here, because they could not be compared.
+    private var uncompared: Set<String> = []
     /// The topics that have more partitions here than there; that is said once.
     private var withMorePartitions: Set<String> = []
     /// The partitions that are left out until they have a leader in both clusters.
@@ -49,7 +51,8 @@ struct MirroredTopics {
     var lacking: [String] {
         let settings = refused.flatMap { topic, all in all.keys.map { "\($0) of '\(topic)'" } }
         let partitions = leaderless.map { "\($0)" }.sorted()
-        return givenUp.union(postponed.keys).sorted() + partitions + settings.sorted()
+        let changes = uncompared.map { "changed settings of '\($0)'" }
+        return givenUp.union(postponed.keys).sorted() + partitions + (settings + changes).sorted()
     }
 
     init(
@@ -127,6 +130,7 @@ struct MirroredTopics {
             choice.contains($0.name) && !$0.isInternal
         }
         refused = refused.filter { name, _ in chosen.contains { $0.name == name } }
+        uncompared.formIntersection(chosen.map(\.name))
         let earlier = postponed
         postponed = [:]
         for name in choice.missing(among: chosen.map(\.name)) {
@@ -216,6 +220,15 @@ struct MirroredTopics {
         postpone(topic, Self.reasonToWait, earlierReason: nil)
     }
 
+    /// Says once that changes wait: without the right to read settings, they would wait for ever.
+    private mutating func holdSettings(of topic: String) {
+        guard uncompared.insert(topic).inserted else { return }
+        Terminal.say(
+            "martlet mirror: changed settings of '\(topic)' are not copied for now: "
+                + "a cluster does not answer, or the user may not read its settings"
+        )
+    }
+
     /// Gives topics what is configured for them there.
     private mutating func copySettings(
         _ own: [String: [String: String]],
@@ -231,8 +244,11 @@ struct MirroredTopics {
             // Each try waits for the controllers, and holds up the offsets of groups.
             if hasWaitedInVain, earlier.values.contains(Self.valueInDoubt) { continue }
             let original = there[topic.name] ?? [:]
-            guard let settings = await wanted(for: topic.name, original, settled[key])
-            else { continue }
+            guard let settings = await wanted(for: topic.name, original, settled[key]) else {
+                holdSettings(of: topic.name)
+                continue
+            }
+            uncompared.remove(topic.name)
             let changed = settings.filter { earlier[$0.key] != $0.value }
             let lost = earlier.filter { settings[$0.key] == nil }
             let new = try await target.adopt(changed, for: topic, resetting: lost.keys.sorted()) {
