@@ -68,20 +68,22 @@ import ToolSupport
         }
     }
 
-    @Test func `a copy that loses its limit gets the policy of a compacted original`() {
-        func replacements(for lost: String, policyHere: String) -> [String: String] {
-            let (there, here) = (configs(policy: "compact"), configs(policy: policyHere))
-            return ShorterRetention.replacements(for: [lost], own: [:], there: there, here: here)
+    @Test func `a limit that deletes nothing there is not shortened here`() {
+        func kept(lost: Set<String>, own: [String: String], policy: String) -> [String: String] {
+            let (there, here) = (configs(policy: "compact"), configs(policy: policy))
+            return ShorterRetention.replacements(for: lost, own: own, there: there, here: here)
         }
+        let (short, unchanged) = (["retention.ms": "1"], ["retention.ms": "-1"])
+        #expect(kept(lost: ["retention.ms"], own: [:], policy: "delete") == unchanged)
+        #expect(kept(lost: [], own: short, policy: "delete") == unchanged)
+        #expect(kept(lost: [], own: short, policy: "compact").isEmpty)
+        #expect(kept(lost: ["segment.ms"], own: [:], policy: "delete").isEmpty)
         let policy = ["cleanup.policy": "compact"]
-        #expect(replacements(for: "retention.ms", policyHere: "delete") == policy)
-        // It stays at the next look.
-        #expect(replacements(for: "cleanup.policy", policyHere: "compact") == policy)
-        #expect(replacements(for: "segment.ms", policyHere: "delete").isEmpty)
+        #expect(kept(lost: ["cleanup.policy"], own: [:], policy: "compact") == policy)
     }
 
     @Test(arguments: ["1", "7"])
-    func `a reset that shortens no limit does not compact the copy`(retention: String) {
+    func `a reset that shortens no limit is copied`(retention: String) {
         let kept = ShorterRetention.replacements(
             for: ["retention.ms"],
             own: [:],
@@ -96,7 +98,6 @@ import ToolSupport
         let kept = ShorterRetention.replacements(
             for: [],
             own: ["cleanup.policy": policy],
-            hasNewPolicy: true,
             there: configs(policy: policy),
             here: configs(policy: "compact", retention: "7")
         )

@@ -294,33 +294,27 @@ struct MirroredTopics {
 
     /// The original's own settings, and those without which a change would delete more here.
     ///
-    /// The latter seem lost again at each look, so they follow the cluster there. Nil if a cluster
-    /// does not answer: then nothing may be changed.
+    /// The latter seem changed at each look, so they follow the cluster there. Nil if a cluster
+    /// does not answer: then nothing may be changed. Only the first settings do not wait for that.
     private func wanted(
         for topic: String,
         _ own: [String: String],
         _ earlier: [String: String]?
     ) async -> [String: String]? {
-        guard let earlier else { return own }
-        let lost = Set(earlier.keys).subtracting(own.keys)
-        let hasNewPolicy = own["cleanup.policy"] != earlier["cleanup.policy"]
-        guard !lost.isEmpty || hasNewPolicy else { return own }
+        let before = earlier ?? [:]
+        let lost = Set(before.keys).subtracting(own.keys)
+        let names = ShorterRetention.limits + ["cleanup.policy"]
+        guard !lost.isEmpty || names.contains(where: { own[$0] != before[$0] }) else { return own }
         guard let there = try? await source.configs(ofTopic: topic),
             let here = try? await target.configs(ofTopic: topic)
-        else { return nil }
-        let kept = ShorterRetention.replacements(
-            for: lost,
-            own: own,
-            hasNewPolicy: hasNewPolicy,
-            there: there,
-            here: here
-        )
-        for (name, value) in kept.sorted(by: <) where earlier[name] != value {
+        else { return earlier == nil ? own : nil }
+        let kept = ShorterRetention.replacements(for: lost, own: own, there: there, here: here)
+        for (name, value) in kept.sorted(by: <) where before[name] != value {
             Terminal.say(
-                "martlet mirror: '\(topic)' gets \(name)=\(value) here, to keep as much as there"
+                "martlet mirror: '\(topic)' gets \(name)=\(value) here, so that its records stay"
             )
         }
-        return kept.merging(own) { $1 }
+        return own.merging(kept) { $1 }
     }
 
     /// Deals with the settings here by which a copied record would differ from its original.

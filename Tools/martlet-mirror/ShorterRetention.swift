@@ -9,7 +9,7 @@ struct ShorterRetention {
     /// The same for the copy.
     let ownHere: [String: String]
 
-    private static let limits = ["retention.bytes", "retention.ms"]
+    static let limits = ["retention.bytes", "retention.ms"]
 
     /// The settings there, as `name=value`, without which the copy deletes more.
     ///
@@ -40,34 +40,33 @@ struct ShorterRetention {
         return limit >= 0 && (other < 0 || other > limit)
     }
 
-    /// What a copy needs for itself if its original has lost settings, or has a new policy.
+    /// What a copy needs for itself so that a change of its original deletes nothing more here.
     ///
     /// A reset would give the copy the values of its own cluster, which may keep less.
     /// - Parameter own: what is still set for the original, and is copied in the same step.
     static func replacements(
         for lost: Set<String>,
         own: [String: String],
-        hasNewPolicy: Bool = false,
         there: [ConfigDescription],
         here: [ConfigDescription]
     ) -> [String: String] {
         var (original, copy): ([String: String], [String: String]) = ([:], [:])
         for one in there { original[one.name] = one.value }
         for one in here { copy[one.name] = lost.contains(one.name) ? one.inherited : one.value }
-        let needed = needed(there: original, here: copy.merging(own) { $1 })
-        // The limits of an original that is only compacted say nothing: its policy keeps records.
-        // But it also deletes the older values of keys, so it is only for a limit that shrinks.
-        let needsPolicy =
-            needed.contains("cleanup.policy=compact")
-            && here.contains { one in
-                limits.contains(one.name) && lost.contains(one.name)
-                    && isShorter(one.inherited, than: one.value)
-            }
         // Another policy brings other limits into force.
-        let needsAll = hasNewPolicy || needsPolicy || lost.contains("cleanup.policy")
-        return original.filter { name, value in
+        let policy = "cleanup.policy"
+        let needsAll = lost.contains(policy) || (own[policy] != nil && own[policy] != copy[policy])
+        copy.merge(own) { $1 }
+        let needed = needed(there: original, here: copy)
+        var kept = original.filter { name, value in
             needed.contains("\(name)=\(value)") && (needsAll || lost.contains(name))
         }
+        guard needed.contains("\(policy)=compact"), kept[policy] == nil else { return kept }
+        // The limits delete nothing there, but they do here: so they must not get shorter.
+        for one in here where limits.contains(one.name) {
+            if isShorter(copy[one.name], than: one.value) { kept[one.name] = one.value }
+        }
+        return kept
     }
 
     /// Compares the topic in both clusters, and warns.
