@@ -1,7 +1,7 @@
 import KafkaClient
 import ToolSupport
 
-/// Warns of a copy that may keep less than its original.
+/// Warns of a copy that may keep less than its original, and finds the settings that prevent it.
 struct ShorterRetention {
     let topic: String
     /// What is set for the original itself, and not for its cluster.
