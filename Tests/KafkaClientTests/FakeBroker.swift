@@ -44,6 +44,8 @@ final class FakeBroker: Sendable {
         var hiddenSettings: Set<String> = []
         /// The settings that all topics share, after each change; the last ones count.
         var settings: [[String: String]] = []
+        /// What topics take from their cluster.
+        var clusterSettings: [String: String] = [:]
         /// So many of the next changes of settings time out.
         var settingsTimeouts = 0
         /// The id of the topic "orders"; the others have none.

@@ -48,10 +48,15 @@ extension FakeConnection {
             if state.hiddenSettings.contains(resource.resourceName) {
                 answer.errorCode = KafkaError.topicAuthorizationFailed.rawValue
             }
-            answer.configs = (state.settings.last ?? [:]).map { name, value in
+            let own = state.settings.last ?? [:]
+            answer.configs = state.clusterSettings.merging(own) { $1 }.map { name, value in
                 var config = DescribeConfigsResponse.DescribeConfigsResult
                     .DescribeConfigsResourceResult()
-                (config.name, config.value, config.configSource) = (name, value, 1)
+                (config.name, config.value) = (name, value)
+                config.configSource = own[name] == nil ? 3 : 1
+                config.synonyms = [.init()]
+                config.synonyms[0].source = 3
+                config.synonyms[0].value = state.clusterSettings[name]
                 return config
             }
             response.results.append(answer)

@@ -71,7 +71,8 @@ import ToolSupport
     @Test func `a limit that deletes nothing there is not shortened here`() {
         func kept(lost: Set<String>, own: [String: String], policy: String) -> [String: String] {
             let (there, here) = (configs(policy: "compact"), configs(policy: policy))
-            return ShorterRetention.replacements(for: lost, own: own, there: there, here: here)
+            return ShorterRetention(topic: "t", ownThere: own, ownHere: [:])
+                .replacements(for: lost, there: there, here: here)
         }
         let (short, unchanged) = (["retention.ms": "1"], ["retention.ms": "-1"])
         #expect(kept(lost: ["retention.ms"], own: [:], policy: "delete") == unchanged)
@@ -84,9 +85,8 @@ import ToolSupport
 
     @Test(arguments: ["1", "7"])
     func `a reset that shortens no limit is copied`(retention: String) {
-        let kept = ShorterRetention.replacements(
+        let kept = ShorterRetention(topic: "t", ownThere: [:], ownHere: [:]).replacements(
             for: ["retention.ms"],
-            own: [:],
             there: configs(policy: "compact"),
             here: configs(policy: "delete", retention: retention)
         )
@@ -95,9 +95,9 @@ import ToolSupport
 
     @Test(arguments: ["delete", "compact,delete"])
     func `a new policy does not bring a shorter limit into force`(policy: String) {
-        let kept = ShorterRetention.replacements(
+        let own = ["cleanup.policy": policy]
+        let kept = ShorterRetention(topic: "t", ownThere: own, ownHere: [:]).replacements(
             for: [],
-            own: ["cleanup.policy": policy],
             there: configs(policy: policy),
             here: configs(policy: "compact", retention: "7")
         )

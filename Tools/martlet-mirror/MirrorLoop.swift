@@ -77,8 +77,10 @@ struct MirrorLoop {
         groups = groupSource.map { MirroredGroups(from: $0, to: target) }
         self.endsWhenCopied = endsWhenCopied
         notes = try await PositionTopic(in: target, sourceID: there.clusterID ?? "unknown")
-        positions = try await notes.load()
+        let earlier = try await notes.load()
+        positions = earlier.positions
         noted = positions
+        self.topics.overrides = earlier.overrides
     }
 
     /// Copies until everything is copied, or for ever.

@@ -26,6 +26,8 @@ struct MirroredTopics {
     private let replicationFactor: Int16?
     /// The settings there that were dealt with, by the name and the id of the topic here.
     private var settled: [String: [String: String]] = [:]
+    /// The settings here that differ from those there, so that records stay.
+    var overrides = Overrides()
     /// Stands in `settled` for an unconfirmed change; it differs from every value there.
     private static let valueInDoubt = "?"
     /// The topics that lack settings here because the controllers did not answer.
@@ -239,82 +241,141 @@ struct MirroredTopics {
         }
         var hasWaitedInVain = false
         for topic in topics {
-            let key = "\(topic.name) \(topic.id)"
-            let earlier = settled[key] ?? [:]
             // Each try waits for the controllers, and holds up the offsets of groups.
-            if hasWaitedInVain, earlier.values.contains(Self.valueInDoubt) { continue }
+            if hasWaitedInVain, given(to: topic).values.contains(Self.valueInDoubt) { continue }
             let original = there[topic.name] ?? [:]
-            guard let settings = await wanted(for: topic.name, original, settled[key]) else {
+            guard let needed = await neededOverrides(of: topic, original) else {
                 holdSettings(of: topic.name)
                 continue
             }
             uncompared.remove(topic.name)
-            let changed = settings.filter { earlier[$0.key] != $0.value }
-            let lost = earlier.filter { settings[$0.key] == nil }
-            let new = try await target.adopt(changed, for: topic, resetting: lost.keys.sorted()) {
-                Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
-            }
-            let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
-            refused[topic.name] = await missing(old.merging(new.refused) { $1 }, in: topic.name)
-            if new.isInDoubt, refused[topic.name]?.isEmpty == false {
-                unconfirmed.insert(topic.name)
-                // The retention of this cluster might delete what the topic's own settings keep.
-                if settled[key] == nil { waitForSettings(of: topic.name) }
-            } else {
-                unconfirmed.remove(topic.name)
-                waitingForSettings.remove(topic.name)
-            }
-            for setting in ClusterClient.settingsToSetLater(among: changed) {
-                Terminal.say(
-                    """
-                    martlet mirror: \(setting) is not copied for '\(topic.name)': set it \
-                    here when the mirror has ended, and before producers come
-                    """
-                )
-            }
-            hasWaitedInVain = hasWaitedInVain || new.isInDoubt
-            var left = changed.merging(lost) { $1 }.mapValues { _ in Self.valueInDoubt }
-            // The step above neither happens without new values, nor tells of a refused reset.
-            if !new.isInDoubt { left = try await reset(lost, of: topic.name) }
-            if settled[key] != settings,
-                let here = try? await target.ownConfigs(ofTopics: [topic.name])[topic.name]
-            {
-                try await keepRecordsUnchanged(in: topic.name, own: here)
-                await ShorterRetention(topic: topic.name, ownThere: settings, ownHere: here)
-                    .warn(from: source, to: target)
-            } else if settled[key] != settings {
-                Terminal.say(
-                    "martlet mirror: warning: records of '\(topic.name)' may not keep their times: "
-                        + "its settings here cannot be read"
-                )
-            }
-            settled[key] = settings.merging(left) { $1 }
+            if try await !give(original, and: needed, to: topic) { hasWaitedInVain = true }
         }
     }
 
-    /// The original's own settings, and those without which a change would delete more here.
-    ///
-    /// The latter seem changed at each look, so they follow the cluster there. Nil if a cluster
-    /// does not answer: then nothing may be changed. Only the first settings do not wait for that.
-    private func wanted(
-        for topic: String,
-        _ own: [String: String],
-        _ earlier: [String: String]?
-    ) async -> [String: String]? {
-        let before = earlier ?? [:]
-        let lost = Set(before.keys).subtracting(own.keys)
-        let names = ShorterRetention.limits + ["cleanup.policy"]
-        guard !lost.isEmpty || names.contains(where: { own[$0] != before[$0] }) else { return own }
-        guard let there = try? await source.configs(ofTopic: topic),
-            let here = try? await target.configs(ofTopic: topic)
-        else { return earlier == nil ? own : nil }
-        let kept = ShorterRetention.replacements(for: lost, own: own, there: there, here: here)
-        for (name, value) in kept.sorted(by: <) where before[name] != value {
+    private static func key(of topic: TopicDescription) -> String { "\(topic.name) \(topic.id)" }
+
+    /// What this mirror has given to a copy, or else the overrides of an earlier one.
+    private func given(to topic: TopicDescription) -> [String: String] {
+        settled[Self.key(of: topic)] ?? overrides[topic]
+    }
+
+    /// Sets and resets what has changed for one copy; false if the controllers did not answer.
+    private mutating func give(
+        _ original: [String: String],
+        and needed: [String: String],
+        to topic: TopicDescription
+    ) async throws(KafkaClientError) -> Bool {
+        let (key, earlier) = (Self.key(of: topic), given(to: topic))
+        let settings = original.merging(needed) { $1 }
+        let changed = settings.filter { earlier[$0.key] != $0.value }
+        let lost = earlier.filter { settings[$0.key] == nil }
+        let new = try await target.adopt(changed, for: topic, resetting: lost.keys.sorted()) {
+            Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
+        }
+        let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
+        refused[topic.name] = await missing(old.merging(new.refused) { $1 }, in: topic.name)
+        if new.isInDoubt, refused[topic.name]?.isEmpty == false {
+            unconfirmed.insert(topic.name)
+            // The retention of this cluster might delete what the topic's own settings keep.
+            if settled[key] == nil { waitForSettings(of: topic.name) }
+        } else {
+            unconfirmed.remove(topic.name)
+            waitingForSettings.remove(topic.name)
+        }
+        for setting in ClusterClient.settingsToSetLater(among: changed) {
             Terminal.say(
-                "martlet mirror: '\(topic)' gets \(name)=\(value) here, so that its records stay"
+                """
+                martlet mirror: \(setting) is not copied for '\(topic.name)': set it \
+                here when the mirror has ended, and before producers come
+                """
             )
         }
-        return own.merging(kept) { $1 }
+        var left = changed.merging(lost) { $1 }.mapValues { _ in Self.valueInDoubt }
+        // The step above neither happens without new values, nor tells of a refused reset.
+        if !new.isInDoubt { left = try await reset(lost, of: topic.name) }
+        var confirmed = needed
+        for name in left.merging(refused[topic.name] ?? [:], uniquingKeysWith: { $1 }).keys {
+            confirmed[name] = overrides[topic][name]
+        }
+        overrides[topic] = confirmed
+        if settled[key] != settings { try await checkCopy(topic.name, against: settings) }
+        settled[key] = settings.merging(left) { $1 }
+        try await overrides.save()
+        return !new.isInDoubt
+    }
+
+    /// Deals with what a copy has beside the given settings, and what may change or delete records.
+    private func checkCopy(
+        _ topic: String,
+        against settings: [String: String]
+    ) async throws(KafkaClientError) {
+        guard let here = try? await target.ownConfigs(ofTopics: [topic])[topic] else {
+            return Terminal.say(
+                "martlet mirror: warning: records of '\(topic)' may not keep their times: "
+                    + "its settings here cannot be read"
+            )
+        }
+        try await keepRecordsUnchanged(in: topic, own: here)
+        await ShorterRetention(topic: topic, ownThere: settings, ownHere: here)
+            .warn(from: source, to: target)
+    }
+
+    /// The settings without which a change of the original's `own` ones would delete more here.
+    ///
+    /// They seem changed at each look, so they follow the cluster there. Nil if a cluster
+    /// does not answer: then nothing may be changed. Only the first settings do not wait for that.
+    private mutating func neededOverrides(
+        of topic: TopicDescription,
+        _ own: [String: String]
+    ) async -> [String: String]? {
+        let (name, before) = (topic.name, given(to: topic))
+        let decisive = ShorterRetention.limits + ["cleanup.policy"]
+        let hasLost = before.keys.contains { own[$0] == nil }
+        let isChanged = hasLost || decisive.contains { own[$0] != before[$0] }
+        guard isChanged || !overrides[topic].isEmpty else { return [:] }
+        guard let there = try? await source.configs(ofTopic: name),
+            let here = try? await target.configs(ofTopic: name),
+            let ownHere = try? await target.ownConfigs(ofTopics: [name])[name]
+        else { return settled[Self.key(of: topic)] == nil && before.isEmpty ? [:] : nil }
+        let released = releaseOverrides(of: topic, changedIn: ownHere)
+        let comparison = ShorterRetention(topic: name, ownThere: own, ownHere: ownHere)
+        let lost = Set(given(to: topic).keys).subtracting(own.keys)
+        let needed = comparison.replacements(for: lost, there: there, here: here)
+        for (setting, value) in needed.sorted(by: <) where given(to: topic)[setting] != value {
+            let was = ownHere[setting].flatMap { $0 == value ? nil : " (it had \($0))" } ?? ""
+            Terminal.say(
+                "martlet mirror: '\(name)' gets \(setting)=\(value) here\(was), "
+                    + "so that its records stay"
+            )
+        }
+        let left = released.filter { needed[$0] == nil && own[$0] == nil }
+        for setting in left {
+            Terminal.say(
+                "martlet mirror: \(setting) of '\(name)' was changed here: the mirror leaves it so"
+            )
+        }
+        // The first look warns in any case.
+        if !left.isEmpty, settled[Self.key(of: topic)] != nil {
+            await comparison.warn(from: source, to: target)
+        }
+        return needed
+    }
+
+    /// Forgets the overrides that a person has changed or reset, and gives their names.
+    private mutating func releaseOverrides(
+        of topic: TopicDescription,
+        changedIn ownHere: [String: String]
+    ) -> [String] {
+        let before = given(to: topic)
+        let changed = overrides[topic].filter { name, value in
+            ownHere[name] != value && before[name] != Self.valueInDoubt
+        }
+        for name in changed.keys {
+            overrides[topic][name] = nil
+            settled[Self.key(of: topic)]?[name] = nil
+        }
+        return changed.keys.sorted()
     }
 
     /// Deals with the settings here by which a copied record would differ from its original.

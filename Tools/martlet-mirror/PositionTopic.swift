@@ -1,16 +1,19 @@
 import FoundationEssentials
 import KafkaClient
 import Model
+import NIOCore
 import Synchronization
 import ToolSupport
 
 /// The topic of the target in which mirrors note how far they are.
 ///
 /// - Shape: compacted; the key is `CLUSTER/TOPIC/PARTITION` with the id of the source, the value a
-///   ``CopyPosition`` as JSON.
+///   ``CopyPosition`` as JSON. With `overrides` in place of the partition, the value is an
+///   ``Overrides/Note``; mirrors before 0.10.34 skip it.
 struct PositionTopic {
     static let name = "martlet-mirror-positions"
     private static let partition = PartitionName(name, 0)
+    private static let overridesKey = "overrides"
 
     private let client: ClusterClient
     /// The source, since a cluster may have several mirrors.
@@ -43,7 +46,7 @@ struct PositionTopic {
     }
 
     /// What earlier starts have noted.
-    func load() async throws -> [PartitionName: CopyPosition] {
+    func load() async throws -> (positions: [PartitionName: CopyPosition], overrides: Overrides) {
         let start = try await client.offset(of: Self.partition, at: .earliest)
         let end = try await client.offset(of: Self.partition, at: .latest)
         let records = Mutex<[String: FetchedRecord]>([:])
@@ -54,28 +57,58 @@ struct PositionTopic {
             }
         }
         var found: [PartitionName: CopyPosition] = [:]
+        var overrides: [String: Overrides.Note] = [:]
         for (key, record) in records.withLock({ $0 }) {
-            guard let value = record.value else { continue }
-            let parts = key.split(separator: "/")
-            guard parts.count == 3, parts[0] == sourceID, let partition = Int32(parts[2]) else {
-                continue
-            }
-            let name = PartitionName(String(parts[1]), partition)
-            do {
-                try value.withUnsafeBytes { try JSONNesting.validate($0) }
-                var position = try JSONDecoder().decode(CopyPosition.self, from: Data(value))
+            let parts = key.split(separator: "/").map(String.init)
+            guard let value = record.value, parts.count == 3, parts[0] == sourceID else { continue }
+            if let partition = Int32(parts[2]) {
+                let name = PartitionName(parts[1], partition)
+                var position = try Self.decode(CopyPosition.self, from: value, about: "\(name)")
                 position.time = position.time ?? record.timestamp
                 found[name] = position
-            } catch {
-                throw ToolFailure(
-                    .refused,
-                    "topic '\(Self.name)' holds nonsense for \(name)",
-                    advice:
-                        "Is another program writing there? Without the topic all is copied anew."
-                )
+            } else if parts[2] == Self.overridesKey {
+                overrides[parts[1]] = try Self.decode(Overrides.Note.self, from: value, about: key)
             }
         }
-        return found
+        return (found, Overrides(overrides, store: self))
+    }
+
+    private static func decode<Value: Decodable>(
+        _ type: Value.Type,
+        from bytes: [UInt8],
+        about subject: String
+    ) throws -> Value {
+        do {
+            try bytes.withUnsafeBytes { try JSONNesting.validate($0) }
+            return try JSONDecoder().decode(type, from: Data(bytes))
+        } catch {
+            throw ToolFailure(
+                .refused,
+                "topic '\(name)' holds nonsense for \(printable(subject))",
+                advice: "Is another program writing there? Without the topic all is copied anew."
+            )
+        }
+    }
+
+    /// Notes the overrides of a topic, or that it has none, and waits until that is stored.
+    func write(_ note: Overrides.Note?, of topic: String) async throws(KafkaClientError) {
+        let record = OutgoingRecord(
+            partition: Self.partition,
+            key: Array("\(sourceID)/\(topic)/\(Self.overridesKey)".utf8),
+            // A note has only strings, which can always be encoded.
+            value: note.flatMap { try? Array(JSONEncoder().encode($0)) },
+            timestamp: Terminal.wallClockMilliseconds
+        )
+        var options = ProducerOptions()
+        options.deliveryTimeout = max(client.options.deadline, options.deliveryTimeout)
+        let failure = Mutex<KafkaClientError?>(nil)
+        let producer = await Producer(client, options: options) { _, report in
+            failure.withLock { $0 = report.error }
+        }
+        try await producer.send([record])
+        await producer.flush()
+        await producer.close()
+        if let error = failure.withLock({ $0 }) { throw error }
     }
 
     /// The record that notes a position.

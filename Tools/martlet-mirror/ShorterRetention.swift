@@ -43,10 +43,9 @@ struct ShorterRetention {
     /// What a copy needs for itself so that a change of its original deletes nothing more here.
     ///
     /// A reset would give the copy the values of its own cluster, which may keep less.
-    /// - Parameter own: what is still set for the original, and is copied in the same step.
-    static func replacements(
+    /// What is still set for the original is copied in the same step.
+    func replacements(
         for lost: Set<String>,
-        own: [String: String],
         there: [ConfigDescription],
         here: [ConfigDescription]
     ) -> [String: String] {
@@ -55,16 +54,21 @@ struct ShorterRetention {
         for one in here { copy[one.name] = lost.contains(one.name) ? one.inherited : one.value }
         // Another policy brings other limits into force.
         let policy = "cleanup.policy"
-        let needsAll = lost.contains(policy) || (own[policy] != nil && own[policy] != copy[policy])
-        copy.merge(own) { $1 }
-        let needed = needed(there: original, here: copy)
+        let needsAll = lost.contains(policy) || (ownThere[policy] ?? copy[policy]) != copy[policy]
+        copy.merge(ownThere) { $1 }
+        let needed = Self.needed(there: original, here: copy)
+        let present = here.first { $0.name == policy }?.value ?? ""
         var kept = original.filter { name, value in
-            needed.contains("\(name)=\(value)") && (needsAll || lost.contains(name))
+            // A person has set it for the copy, and it acts already: the change adds nothing to it.
+            let way = Self.limits.contains(name) ? "delete" : "compact"
+            let isChosen = ownHere[name] != nil && present.contains(way)
+            return needed.contains("\(name)=\(value)")
+                && (lost.contains(name) || (needsAll && !isChosen))
         }
         guard needed.contains("\(policy)=compact"), kept[policy] == nil else { return kept }
         // The limits delete nothing there, but they do here: so they must not get shorter.
-        for one in here where limits.contains(one.name) {
-            if isShorter(copy[one.name], than: one.value) { kept[one.name] = one.value }
+        for one in here where Self.limits.contains(one.name) {
+            if Self.isShorter(copy[one.name], than: one.value) { kept[one.name] = one.value }
         }
         return kept
     }
