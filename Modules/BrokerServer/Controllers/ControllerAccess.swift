@@ -79,4 +79,19 @@ extension TimeAmount {
 extension Refusal {
     /// A client's request has not had its turn with the controllers.
     static let tooManyForControllers = Refusal("too many requests to the controllers")
+
+    /// The request was not sent, and never can be: as JSON it may be six times as long as it was.
+    static func unsendable(_ reason: String) -> Refusal { Refusal(unsendableText, message: reason) }
+
+    private static let unsendableText = "the request is too large or invalid for the controllers"
+
+    /// The error for a client; it would repeat the request after a timeout.
+    var clientError: KafkaError {
+        error == Self.unsendableText ? .invalidRequest : .requestTimedOut
+    }
+
+    /// The sentence for a client that needs no details of a failed call.
+    var clientMessage: String {
+        error == Self.unsendableText ? description : "the controllers did not answer"
+    }
 }

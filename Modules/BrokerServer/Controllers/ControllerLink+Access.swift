@@ -90,10 +90,10 @@ public final class LinkAccess: ControllerAccess {
             do throws(InterBrokerError) {
                 result = .success(try await link.ask(request, for: requester, until: end))
             } catch {
-                if case .refused(let refusal) = error {
-                    result = .failure(refusal)
-                } else {
-                    result = .failure(Refusal("\(error)"))
+                switch error {
+                case .refused(let refusal): result = .failure(refusal)
+                case .badRequest(let reason): result = .failure(.unsendable(reason))
+                default: result = .failure(Refusal("\(error)"))
                 }
             }
             eventLoop.execute { bound.value(result) }

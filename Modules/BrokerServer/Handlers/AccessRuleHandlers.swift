@@ -125,7 +125,12 @@ extension AccessRuleHandlers {
         }
         let order = AlterAccessRulesRequest(added: added)
         controllers.forward(order, of: request, waiting: .forControllers) { result in
-            answer((try? result.get())?.added ?? [])
+            switch result {
+            case .success(let response): answer(response.added)
+            case .failure(let failure):
+                let (code, text) = (failure.clientError.rawValue, failure.clientMessage)
+                answer(added.map { _ in NamedResult(name: "", errorCode: code, message: text) })
+            }
         }
     }
 
@@ -165,7 +170,12 @@ extension AccessRuleHandlers {
         }
         let order = AlterAccessRulesRequest(removed: wanted)
         controllers.forward(order, of: request, waiting: .forControllers) { result in
-            answer((try? result.get())?.removed ?? [])
+            switch result {
+            case .success(let response): answer(response.removed)
+            case .failure(let failure):
+                let (code, text) = (failure.clientError.rawValue, failure.clientMessage)
+                answer(wanted.map { _ in RemovedAccessRules(errorCode: code, message: text) })
+            }
         }
     }
 }

@@ -117,7 +117,10 @@ enum AlterConfigsHandlers {
                 switch result {
                 case .success(let response) where number < response.resources.count:
                     results[place] = response.resources[number]
-                case .success, .failure:
+                case .failure(let refusal):
+                    results[place].errorCode = refusal.clientError.rawValue
+                    results[place].message = refusal.clientMessage
+                case .success:
                     results[place].errorCode = KafkaError.requestTimedOut.rawValue
                     results[place].message = "the controllers did not answer"
                 }

@@ -164,7 +164,11 @@ extension ClientQuotaHandlers {
             validateOnly: body.validateOnly
         )
         controllers.forward(order, of: request, waiting: .forControllers) { result in
-            if case .success(let response) = result {
+            switch result {
+            case .failure(let refusal):
+                let failure = Failure(error: refusal.clientError, message: refusal.clientMessage)
+                for change in changes { failures[change.place] = failure }
+            case .success(let response):
                 for (change, result) in zip(changes, response.quotas) {
                     let error = KafkaError(code: result.errorCode)
                     failures[change.place] =

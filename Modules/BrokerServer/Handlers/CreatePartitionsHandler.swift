@@ -53,7 +53,7 @@ enum CreatePartitionsHandler {
             [refused, topics] result in
             switch result {
             case .failure(let refusal):
-                let code = KafkaError.requestTimedOut.rawValue
+                let code = refusal.clientError.rawValue
                 let results = topics.map {
                     NamedResult(name: $0.name, errorCode: code, message: refusal.description)
                 }

@@ -37,7 +37,7 @@ enum ReassignmentHandlers {
         controllers.forward(order, of: request) { result in
             switch result {
             case .failure(let refusal):
-                answer(request, body, [], refusal.description)
+                answer(request, body, [], refusal)
             case .success(let response):
                 broker.metadata.wait(
                     for: { broker.metadata.version >= response.metadataVersion },
@@ -52,7 +52,7 @@ enum ReassignmentHandlers {
         _ request: KafkaRequest,
         _ body: AlterPartitionReassignmentsRequest,
         _ results: [PartitionResult],
-        _ failure: String = "the controllers did not answer"
+        _ failure: Refusal = Refusal("the controllers did not answer")
     ) {
         var response = AlterPartitionReassignmentsResponse()
         var place = 0
@@ -67,8 +67,8 @@ enum ReassignmentHandlers {
                     part.errorCode = results[place].errorCode
                     part.errorMessage = part.errorCode == 0 ? nil : results[place].message
                 } else {
-                    part.errorCode = KafkaError.requestTimedOut.rawValue
-                    part.errorMessage = failure
+                    part.errorCode = failure.clientError.rawValue
+                    part.errorMessage = failure.description
                 }
                 place += 1
                 return part

@@ -32,7 +32,7 @@ enum TopicHandlers {
             switch result {
             case .failure(let refusal):
                 for topic in topics where refused[topic.name] == nil {
-                    refused[topic.name] = (.requestTimedOut, refusal.description)
+                    refused[topic.name] = (refusal.clientError, refusal.description)
                 }
                 answer(broker, request, body, refused, [:])
             case .success(let response):
@@ -279,13 +279,8 @@ extension TopicHandlers {
             TopicHandlers.answer(request, wanted, results)
         }
         let allowed = request.allowedMutations(rest) { partitionCount(of: $0, broker) }.count
-        let postponed = rest[allowed...].map { topic in
-            DeletedTopic(
-                name: topic.name ?? "",
-                topicID: topic.topicID ?? TopicID(.zero),
-                errorCode: KafkaError.throttlingQuotaExceeded.rawValue,
-                message: KafkaRequest.mutationRefusal
-            )
+        let postponed = rest[allowed...].map {
+            failure(of: $0, .throttlingQuotaExceeded, KafkaRequest.mutationRefusal)
         }
         guard let controllers = broker.controllers, allowed > 0 else { return answer(postponed) }
         let timeout = TimeAmount.timeout(body.timeoutMs)
@@ -294,14 +289,31 @@ extension TopicHandlers {
             force: body.force ? true : nil
         )
         controllers.forward(order, of: request, waiting: timeout) { result in
-            guard case .success(let response) = result else { return answer([]) }
-            let gone = response.topics.filter { $0.errorCode == 0 }.map(\.topicID)
-            broker.metadata.wait(
-                for: { gone.allSatisfy { broker.metadata.topic($0) == nil } },
-                atMost: timeout,
-                then: { answer(response.topics + postponed) }
-            )
+            switch result {
+            case .failure(let refusal):
+                answer(rest.map { failure(of: $0, refusal.clientError, refusal.clientMessage) })
+            case .success(let response):
+                let gone = response.topics.filter { $0.errorCode == 0 }.map(\.topicID)
+                broker.metadata.wait(
+                    for: { gone.allSatisfy { broker.metadata.topic($0) == nil } },
+                    atMost: timeout,
+                    then: { answer(response.topics + postponed) }
+                )
+            }
         }
+    }
+
+    private static func failure(
+        of topic: TopicReference,
+        _ error: KafkaError,
+        _ message: String
+    ) -> DeletedTopic {
+        DeletedTopic(
+            name: topic.name ?? "",
+            topicID: topic.topicID ?? TopicID(.zero),
+            errorCode: error.rawValue,
+            message: message
+        )
     }
 
     /// Adds the id to a name, so that a late request spares the next topic of that name.
