@@ -70,10 +70,12 @@ struct Decommission: ToolCommand {
         guard plan.blockedCount == 0 else { throw failure(plan) }
     }
 
-    /// Names the moves of this broker's partitions that wait for absent brokers; nil if none do.
+    /// Names the moves of this broker's partitions that wait for brokers or leaders; nil if none.
     ///
     /// The plan leaves out what moves already, so it does not call these blocked.
-    private func stalledMoves(_ client: ClusterClient) async -> String? {
+    ///
+    /// - Parameter isQueued: whether moves wait for their turn, which any other move may hold up.
+    private func stalledMoves(_ client: ClusterClient, isQueued: Bool = false) async -> String? {
         guard let moves = try? await client.reassignments(), !moves.isEmpty,
             let online = try? await client.describe(topics: []).brokers.map(\.id)
         else { return nil }
@@ -92,9 +94,35 @@ struct Decommission: ToolCommand {
             if !needed.isEmpty { names.append("\(move.partition)") }
             awaited.formUnion(needed)
         }
-        guard !names.isEmpty else { return nil }
-        return "  \(Self.some(of: names)): the move waits while broker "
+        let named = Set(names)
+        let rest = moves.filter { isQueued || $0.replicas.contains(id) }
+            .filter { !named.contains("\($0.partition)") }
+        let leaderless = await Self.leaderless(among: rest, online: online, client)
+        guard !names.isEmpty else { return leaderless }
+        let line =
+            "  \(Self.some(of: names)): the move waits while broker "
             + "\(Words.list(awaited.sorted())) is away; martlet cluster doctor says what to do"
+        return leaderless.map { "\(line)\n\($0)" } ?? line
+    }
+
+    /// Names the moves whose partitions have no leader; nil if all have one.
+    ///
+    /// Counting brokers does not find them all: a copy may have lost its vote already, or its data.
+    private static func leaderless(
+        among moves: [ReassignmentDescription],
+        online: [Int32],
+        _ client: ClusterClient
+    ) async -> String? {
+        let topics = Set(moves.map(\.partition.topic)).sorted()
+        guard !topics.isEmpty, let found = try? await client.survey(topics: topics).partitionsByName
+        else { return nil }
+        let stalled = moves.filter { (found[$0.partition]?.leader ?? 0) < 0 }
+        guard !stalled.isEmpty else { return nil }
+        let names = Self.some(of: stalled.map { "\($0.partition)" })
+        let away = Set(stalled.flatMap(\.replicas)).subtracting(online).sorted()
+        let back = away.isEmpty ? "" : "bring back broker \(Words.list(away)), or else "
+        return "  \(names): the move waits for a leader; "
+            + "\(back)martlet cluster doctor says what to do"
     }
 
     private func state(_ plan: BalanceDescription) -> String {
@@ -109,19 +137,20 @@ struct Decommission: ToolCommand {
     private func follow(_ begun: BalanceDescription, _ client: ClusterClient) async throws {
         var plan = begun
         var said = ""
-        var idleLooks = 0
+        var (sameLooks, idleLooks) = (0, 0)
         var saidStalled: String?
         while plan.isKnown, plan.copyCount > 0 {
             let now = state(plan)
             if now != said { print(now) }
+            sameLooks = now == said ? sameLooks + 1 : 0
             idleLooks = now == said && plan.moveCount == 0 ? idleLooks + 1 : 0
             said = now
             guard wait else {
                 if plan.blockedCount > 0, plan.moveCount == 0 { throw failure(plan) }
                 return print("the controllers go on by themselves")
             }
-            if idleLooks > 0, idleLooks.isMultiple(of: Self.idleLooksMax) {
-                let stalled = await stalledMoves(client)
+            if sameLooks > 0, sameLooks.isMultiple(of: Self.idleLooksMax) {
+                let stalled = await stalledMoves(client, isQueued: plan.moveCount > 0)
                 if let stalled, stalled != saidStalled { Terminal.say(stalled) }
                 saidStalled = stalled
             }

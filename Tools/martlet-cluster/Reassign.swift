@@ -187,7 +187,7 @@ struct Reassign: ToolCommand {
                 }
                 switch move.look(ongoing[name], found, isSurveyed: isSurveyed) {
                 case .ongoing(let state):
-                    let now = progress(state, inSync: found.inSync)
+                    let now = progress(state, inSync: found.inSync) + absence(state, cluster)
                     if now != said[name] { print(now) }
                     said[name] = now
                     left.append(move)
@@ -234,6 +234,16 @@ struct Reassign: ToolCommand {
                 martlet topic recover \(ShellWord.topic("\(name.topic)/\(name.partition)"))
                 """
         )
+    }
+
+    /// Names the brokers of a move's target that are away; else it would look like a long copying.
+    private static func absence(
+        _ move: ReassignmentDescription,
+        _ cluster: ClusterDescription
+    ) -> String {
+        let online: [Int32] = cluster.brokers.map(\.id) + cluster.unreachedBrokers
+        let away = move.replicas.filter { !move.removing.contains($0) && !online.contains($0) }
+        return away.isEmpty ? "" : "; broker \(Words.list(away)) is away"
     }
 
     /// What is still to be done for a move.

@@ -1,4 +1,5 @@
 import ClusterHarness
+import Glibc
 import Testing
 
 extension ClusterTests {
@@ -73,6 +74,47 @@ extension ClusterTests {
                     try await cluster.ask(["decommission", "1", "--dry-run"]).errors
                         .contains("three-0: the move waits while broker 3 is away")
                 }
+            }
+        }
+
+        @Test func `a decommission names a move without a leader, though all brokers run`()
+            async throws
+        {
+            try await TestCluster.run("no-leader") { cluster in
+                try await cluster.succeed("topic", "create three --replication-factor 3")
+                try await cluster.succeed("produce", "three", input: "one\n")
+                _ = try await cluster.partitionsInSync("three")
+                let lost = [cluster.broker(2), cluster.broker(3)]
+                for broker in lost { broker.send(SIGKILL) }
+                for broker in lost {
+                    _ = try await broker.untilEnded()
+                    Places.remove(broker.dataDirectory)
+                    try broker.start()
+                }
+                for broker in lost { try await broker.waitUntilReady() }
+                try await cluster.succeed("cluster", "reassign three --to 2,3 --yes --no-wait")
+                try await eventually("the reason for the wait is named") {
+                    try await cluster.ask(["decommission", "1", "--dry-run"]).errors
+                        .contains("the move waits for a leader; martlet cluster doctor")
+                }
+            }
+        }
+
+        @Test func `like a decommission, a move names a target that is away`() async throws {
+            try await TestCluster.run("target-away") { cluster in
+                try await cluster.succeed("topic", "create one --replication-factor 1")
+                try await cluster.succeed("cluster", "reassign one --to 1")
+                #expect(try await cluster.broker(3).stop() == .status(0))
+                let log = "\(cluster.directory)/said"
+                let tool = try ChildProcess(
+                    Places.product("martlet-cluster"),
+                    ["reassign", "one", "--to", "3", "--bootstrap", cluster.bootstrap],
+                    environment: commandEnvironment(),
+                    output: log,
+                    errors: log
+                )
+                defer { tool.end() }
+                try await eventually("it is named") { readFile(log).contains("broker 3 is away") }
             }
         }
 
