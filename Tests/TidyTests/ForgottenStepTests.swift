@@ -11,6 +11,8 @@ import Testing
     /// The lines of code in a folder, without comments and the contents of strings.
     private func code(under folder: String) -> [String] {
         repository.files(under: folder, suffix: ".swift")
+            // These only show settings to the doctor, and put none into force.
+            .filter { !$0.hasSuffix("Settings+Common.swift") }
             .flatMap { repository.scan($0).code.map(\.text) }
     }
 
