@@ -14,29 +14,36 @@ extension BrokerDaemon {
             before: directories.all.map(\.acceptance).max() ?? 0
         )
         options.missingDirectories = directories.missing.map(\.path)
-        options.limits.descriptorLimit = ProcessLimits.openFilesMax()
+        options.limits.descriptorLimit = common.fileShares.limit
+        options.limits.socketsMax = common.fileShares.clients
         options.certificates = { [common] in common.certificates.reports }
         return options
     }
 }
 
 extension RaftLogOptions {
+    /// The fewest open files of segments with which a data directory works.
+    static let segmentFilesMin = 48
+
     /// Gives one of `count` data directories its share of the files that the process may open.
-    mutating func fit(openFiles limit: Int, directories count: Int) {
+    mutating func fit(_ shares: FileShares, directories count: Int) {
+        let share = max(Self.segmentFilesMin, shares.segments / count)
+        openFilesMax = min(max(32, openFilesMax / count), share / 6)
         // Two files count for each partition that was written to since the last checkpoint. It may
         // have a third for direct writes, and as many again while a checkpoint syncs older ones.
-        // Most descriptors are for clients.
-        let filesMax = min(max(64, limit / 12), 32 << 10)
-        dirtyFilesMax = max(64, filesMax / count)
-        // Early syncs are slow, so they begin only where the limit could be reached without them.
-        let fitting = (limit - 4096) / 3
-        extraDirtyFilesMax = max(0, fitting - filesMax) / count
-        let readFilesMax = min(openFilesMax, limit / 16)
-        openFilesMax = max(32, readFilesMax / count)
+        // The one that passes the limit still stays open.
+        let fitting = (share - openFilesMax) / 3 - 2
+        dirtyFilesMax = min(max(64, min(shares.limit / 12, 32 << 10) / count), fitting)
+        // Early syncs are slow, so they begin only where the share could be used up without them.
+        extraDirtyFilesMax = fitting - dirtyFilesMax
     }
 }
 
 extension BrokerSettings {
+    func fileShares(of limit: Int) -> FileShares {
+        FileShares(ofBroker: limit, directories: dataDirectories.count, walFiles: log.walFiles)
+    }
+
     /// What the broker itself takes from the settings.
     var brokerOptions: BrokerOptions {
         var options = BrokerOptions(

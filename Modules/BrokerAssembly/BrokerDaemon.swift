@@ -60,6 +60,19 @@ public final class BrokerDaemon: Sendable {
         var isServing = false
     }
 
+    /// What the system must allow a broker with these settings.
+    public static func needs(_ settings: BrokerSettings) -> ProcessNeeds {
+        let directories = settings.dataDirectories.count
+        var needs = ProcessNeeds()
+        // A shard has its event loop, and starts up to six more threads when clients need them.
+        needs.threads += 6 * directories + 7 * settings.shardMap.count
+        let segments = max(128, RaftLogOptions.segmentFilesMin * directories)
+        while settings.fileShares(of: needs.openFiles).segments < segments {
+            needs.openFiles += 1024
+        }
+        return needs
+    }
+
     /// Starts the threads; nothing is read or bound yet.
     public init(_ start: DaemonStart<BrokerSettings>) {
         common = CommonParts(
@@ -67,7 +80,8 @@ public final class BrokerDaemon: Sendable {
             role: .broker,
             id: start.settings.brokerID.rawValue,
             threads: .broker(),
-            shards: start.settings.shardMap
+            shards: start.settings.shardMap,
+            fileShares: start.settings.fileShares(of: ProcessLimits.openFilesMax())
         )
     }
 
@@ -156,7 +170,7 @@ public final class BrokerDaemon: Sendable {
     func logOptions(_ options: inout RaftLogOptions) {
         let count = settings.dataDirectories.count
         options.delaysSegments = true
-        options.fit(openFiles: ProcessLimits.openFilesMax(), directories: count)
+        options.fit(common.fileShares, directories: count)
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }
 

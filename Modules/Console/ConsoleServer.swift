@@ -32,6 +32,8 @@ public final class ConsoleServer: Sendable {
         /// Connections open at once; a further one takes the place of the one that was answered
         /// longest ago.
         public var connectionsMax = 64
+        /// Sockets open at once, with those that are just accepted or being closed.
+        public var socketsMax = Int.max
         /// Time for a request to arrive whole, and the longest pause between two.
         public var requestTimeout = TimeAmount.seconds(30)
 
@@ -112,10 +114,12 @@ public final class ConsoleServer: Sendable {
         let metricsAnswers = MetricsAnswers(metrics)
         // The event loops are those of Raft.
         let handshakes = TLSHandshakeQueues()
+        // NIO accepts four in a turn.
+        let sockets = AcceptLimit(socketsMax: limits.socketsMax - 4)
         return ServerBootstrap(group: group)
             .serverChannelOption(ChannelOptions.backlog, value: 64)
             .serverChannelOption(ChannelOptions.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { $0.pipeline.addHandler(AcceptPause()) }
+            .serverChannelInitializer { $0.pipeline.addHandlers(AcceptPause(), sockets) }
             .childChannelInitializer { channel in
                 gauge.add(1)
                 channel.closeFuture.whenComplete { _ in gauge.add(-1) }

@@ -47,10 +47,12 @@ public enum DaemonMain {
     /// - Parameters:
     ///   - name: The daemon's name: `brokerd`.
     ///   - arguments: The command line, the program's own name first.
+    ///   - needs: What the system must allow a daemon with these settings.
     ///   - serve: Runs the daemon; called when the settings are right and the process is set up.
     public static func run<RoleSettings: DaemonSettings>(
         _ name: String,
         arguments: [String] = CommandLine.arguments,
+        needs: @Sendable (RoleSettings) -> ProcessNeeds = { _ in ProcessNeeds() },
         serve: @Sendable (DaemonStart<RoleSettings>) async -> ExitStatus
     ) async -> ExitStatus {
         let arguments = DaemonArguments(
@@ -76,7 +78,9 @@ public enum DaemonMain {
         } catch {
             return DaemonSetup.refuse(error, identifier: name)
         }
-        if let status = DaemonSetup.refuseShortage(identifier: name) { return status }
+        if let status = DaemonSetup.refuseShortage(identifier: name, needs: needs(settings)) {
+            return status
+        }
         let pipeline = DaemonSetup.prepare(identifier: name, identity: settings.journalFields)
         pipeline.level = DaemonSetup.level(settings.logLevel)
         defer { pipeline.close() }

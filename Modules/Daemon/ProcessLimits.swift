@@ -1,6 +1,17 @@
 import Glibc
 import Systemd
 
+/// What the system must allow a daemon, or it does not start.
+public struct ProcessNeeds: Sendable {
+    /// Files that are open at a time.
+    public var openFiles = ProcessLimits.openFilesMin
+    /// Threads, with those that are started only when there is work for them.
+    public var threads = ProcessLimits.threadsMin
+
+    /// What every daemon needs.
+    public init() {}
+}
+
 /// What the system lets this process have.
 ///
 /// It is looked at before anything else: a library that gets no thread later on hangs or traps,
@@ -83,17 +94,17 @@ public enum ProcessLimits {
     }
 
     /// Which limit is too low, in words for an operator; nil when all are high enough.
-    static func shortage(openFiles: Int, threads: Int) -> String? {
-        if openFiles < openFilesMin {
+    static func shortage(openFiles: Int, threads: Int, needs: ProcessNeeds = .init()) -> String? {
+        if openFiles < needs.openFiles {
             return """
-                it may have \(openFiles) files open and needs \(openFilesMin): raise LimitNOFILE= \
-                of the unit, or ulimit -n
+                it may have \(openFiles) files open and needs \(needs.openFiles): raise \
+                LimitNOFILE= of the unit, or ulimit -n
                 """
         }
-        if threads < threadsMin {
+        if threads < needs.threads {
             return """
-                the system gives it \(threads) threads and it needs \(threadsMin): raise TasksMax= \
-                of the unit, or the limit of its user's processes
+                the system gives it \(threads) threads and it needs \(needs.threads): raise \
+                TasksMax= of the unit, or the limit of its user's processes
                 """
         }
         return nil
@@ -139,10 +150,11 @@ extension DaemonSetup {
     /// Call before anything that starts a thread; the line is written at once.
     ///
     /// - Returns: the status to exit with; nil when there is enough of everything.
-    public static func refuseShortage(identifier: String) -> ExitStatus? {
+    public static func refuseShortage(identifier: String, needs: ProcessNeeds) -> ExitStatus? {
         let shortage = ProcessLimits.shortage(
             openFiles: ProcessLimits.openFilesMax(),
-            threads: ProcessLimits.startableThreads(upTo: ProcessLimits.threadsMin)
+            threads: ProcessLimits.startableThreads(upTo: needs.threads),
+            needs: needs
         )
         guard let shortage else { return nil }
         let sink: any LogSink =

@@ -38,6 +38,8 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
     public let threads: DiskThreads
     /// The disk, with a reserve that is given up when it is full.
     public let files: ReservedFiles
+    /// How many files each part may have open.
+    public let fileShares: FileShares
     /// Ends the daemon when something fails.
     public let control = DaemonControl()
     /// What must advance for the watchdog to be fed.
@@ -62,13 +64,16 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
     /// - Parameters:
     ///   - id: the daemon's number among those of its kind.
     ///   - shards: the event loops that the Raft groups belong to.
+    ///   - fileShares: those of a controller if nil.
     public init(
         _ start: DaemonStart<RoleSettings>,
         role: SenderRole,
         id: Int32,
         threads: DiskThreads,
-        shards: ShardMap = .single
+        shards: ShardMap = .single,
+        fileShares: FileShares? = nil
     ) {
+        self.fileShares = fileShares ?? FileShares(ofController: ProcessLimits.openFilesMax())
         let group = MultiThreadedEventLoopGroup(numberOfThreads: shards.count)
         self.group = group
         self.loops = Array(group.makeIterator())
@@ -158,8 +163,8 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         _ health: @escaping @Sendable () -> HealthReport
     ) -> DaemonService {
         var limits = ConsoleServer.Limits()
-        // The log must still be able to open its files.
-        limits.connectionsMax = min(limits.connectionsMax, ProcessLimits.openFilesMax() / 16)
+        limits.socketsMax = fileShares.http
+        limits.connectionsMax = min(limits.connectionsMax, fileShares.http / 2)
         let console = ConsoleServer(group: group, limits: limits, routes: routes) {
             [certificates] in
             var report = health()
@@ -194,7 +199,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
                 let address = settings.peerListener
                 let requests = try await requests(try PeerAccess(settings.peers))
                 var options = ListenerOptions()
-                options.fit(openFiles: ProcessLimits.openFilesMax())
+                options.fit(sockets: fileShares.peers, of: fileShares.limit)
                 options.insecurePeers = settings.peers.insecurePeers
                 options.tls = peerTLS
                 let server = InterBrokerListener(

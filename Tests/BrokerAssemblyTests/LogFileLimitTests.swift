@@ -1,3 +1,4 @@
+import DaemonAssembly
 import RaftLog
 import Testing
 
@@ -6,7 +7,8 @@ import Testing
 @Suite struct LogFileLimitTests {
     private func options(limit: Int, directories: Int) -> RaftLogOptions {
         var options = RaftLogOptions()
-        options.fit(openFiles: limit, directories: directories)
+        let shares = FileShares(ofBroker: limit, directories: directories, walFiles: 16)
+        options.fit(shares, directories: directories)
         return options
     }
 
@@ -21,22 +23,16 @@ import Testing
         partitions: Int,
         directories: Int
     ) {
-        let options = options(limit: 6 * partitions + 4096, directories: directories)
+        let options = options(limit: 16 * partitions + 4096, directories: directories)
         #expect(openSegments(options) >= partitions / directories)
     }
 
-    @Test(arguments: [8_192, 10_240, 65_536, 524_288], [1, 3, 8])
-    func `all data directories together leave files for the rest`(limit: Int, directories: Int) {
+    @Test(arguments: [1_024, 4_096, 10_000, 65_536, 524_288], [1, 2, 4])
+    func `a busy log and full listeners leave files for the rest`(limit: Int, directories: Int) {
+        let shares = FileShares(ofBroker: limit, directories: directories, walFiles: 16)
         let options = options(limit: limit, directories: directories)
-        let files = directories * (6 * openSegments(options) + options.openFilesMax)
-        #expect(limit - files >= 3_500)
-    }
-
-    @Test(arguments: [1_024, 4_096, 5_000])
-    func `with a low limit the log takes less than a third of it`(limit: Int) {
-        let options = options(limit: limit, directories: 1)
-        #expect(options.extraDirtyFilesMax == 0)
-        #expect(6 * openSegments(options) + options.openFilesMax < limit / 3)
+        let files = directories * (6 * openSegments(options) + options.openFilesMax + 2 * 16)
+        #expect(limit - files - shares.clients - shares.peers - shares.http >= 200)
     }
 
     @Test func `without a limit checkpoints still come, and no sum overflows`() {

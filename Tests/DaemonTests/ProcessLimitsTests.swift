@@ -24,6 +24,14 @@ import Testing
         #expect(text.contains("raise TasksMax="))
     }
 
+    @Test func `a daemon may need more than every daemon does`() {
+        var needs = ProcessNeeds()
+        (needs.openFiles, needs.threads) = (2048, 100)
+        #expect(ProcessLimits.shortage(openFiles: 2047, threads: 100, needs: needs) != nil)
+        #expect(ProcessLimits.shortage(openFiles: 2048, threads: 99, needs: needs) != nil)
+        #expect(ProcessLimits.shortage(openFiles: 2048, threads: 100, needs: needs) == nil)
+    }
+
     @Test func `threads are tried out, and no more than asked for`() {
         #expect(ProcessLimits.startableThreads(upTo: 0) == 0)
         #expect(ProcessLimits.startableThreads(upTo: 20) == 20)

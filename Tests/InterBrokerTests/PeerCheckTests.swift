@@ -213,11 +213,12 @@ import Testing
         }
     }
 
-    @Test func `connections get only a quarter of few file descriptors`() {
+    @Test func `connections get only their share of few file descriptors`() {
         var options = ListenerOptions()
-        options.fit(openFiles: 65_536)
+        options.fit(sockets: 4_096, of: 65_536)
         #expect(options.connectionsMax == 1_024 && options.limitRemark.isEmpty)
-        options.fit(openFiles: 128)
+        options.fit(sockets: 64, of: 128)
+        #expect(options.connectionsMax + options.streamsMax + options.arrivingMax == 64)
         #expect(options.connectionsMax == 32 && options.limitRemark.contains("LimitNOFILE="))
     }
 

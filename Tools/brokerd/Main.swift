@@ -23,7 +23,7 @@ enum Main {
     }
 
     static func main() async {
-        let status = await DaemonMain.run("brokerd") { start in
+        let status = await DaemonMain.run("brokerd", needs: BrokerDaemon.needs) { start in
             let broker = BrokerDaemon(start)
             return await broker.run(services(of: broker))
         }

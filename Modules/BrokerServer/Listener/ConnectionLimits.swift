@@ -32,8 +32,8 @@ struct ConnectionLimits {
                 "\(limit) connections from its address are open, which is the limit"
             case .descriptors(let limit, let kept):
                 """
-                the process may have \(limit) files open (LimitNOFILE= of the unit), of which the \
-                last \(kept) are kept for the log and for peers
+                the process may have \(limit) files open (LimitNOFILE= of the unit), of which \
+                \(kept) are kept for the log and for peers
                 """
             case .tooOften(let perSecond):
                 "its address makes more connections than its quota allows: \(perSecond) in a second"
@@ -45,11 +45,15 @@ struct ConnectionLimits {
     let perAddressMax: Int
     /// How many files the process may have open.
     let descriptorLimit: Int
+    /// How many connections fit into the clients' share of these.
+    private let fittingMax: Int
     private(set) var total = 0
     private var byAddress: [String: Int] = [:]
     private var lines = LineBudget<Refusal>()
 
-    init(totalMax: Int, perAddressMax: Int, descriptorLimit: Int = .max) {
+    init(totalMax: Int, perAddressMax: Int, descriptorLimit: Int = .max, socketsMax: Int = .max) {
+        // The rest is for sockets that are accepted only to be refused.
+        fittingMax = socketsMax - socketsMax / 8
         self.totalMax = totalMax
         self.perAddressMax = perAddressMax
         self.descriptorLimit = descriptorLimit
@@ -58,7 +62,7 @@ struct ConnectionLimits {
     /// The descriptors that no client gets: without one for its next file the log would fail, and
     /// without one for its session with the controllers the broker would count as offline.
     ///
-    /// The peer and HTTP listeners take theirs from these: up to 5/16 of all, and 1,088 at most.
+    /// This is a second guard, for the case that others use more than their shares.
     var descriptorsKept: Int { min(descriptorLimit / 2, 4096) }
 
     /// Counts a connection, or says why it is refused.
@@ -69,6 +73,9 @@ struct ConnectionLimits {
         guard total < totalMax else { return .total(limit: totalMax) }
         let count = byAddress[address, default: 0]
         guard count < perAddressMax else { return .perAddress(limit: perAddressMax) }
+        guard total < fittingMax else {
+            return .descriptors(limit: descriptorLimit, kept: descriptorLimit - fittingMax)
+        }
         guard descriptor < descriptorLimit - descriptorsKept else {
             return .descriptors(limit: descriptorLimit, kept: descriptorsKept)
         }

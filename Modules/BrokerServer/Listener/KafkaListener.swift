@@ -59,13 +59,14 @@ public enum KafkaListener {
     ) -> ServerBootstrap {
         let only = NIOLoopBound(broker, eventLoop: broker.eventLoop)
         let brokers = broker.others.areNone ? [only] : broker.others.brokers
+        let limits = broker.shard.shared.limits
         return ServerBootstrap(group: broker.eventLoop, childGroup: loops ?? broker.eventLoop)
             .serverChannelOption(.backlog, value: 1024)
             // So many connections are accepted in a turn of the loop. With NIO's four, a full queue
             // takes 256 turns: where turns are long, clients give up before that and queue again.
-            .serverChannelOption(.maxMessagesPerRead, value: 64)
+            .serverChannelOption(.maxMessagesPerRead, value: limits.acceptsPerTurn)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { $0.pipeline.addHandler(AcceptPause()) }
+            .serverChannelInitializer { $0.pipeline.addHandlers(AcceptPause(), limits.sockets) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // The kernel would take some MiB for each client that reads nothing, which count as
             // this process's in the end. What is on its way is not limited.

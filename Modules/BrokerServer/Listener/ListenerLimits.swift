@@ -21,6 +21,8 @@ public struct ListenerLimits: Sendable {
     public var connectionsPerAddressMax = 2_000
     /// Files that the process may have open, clients' connections among them; by default no limit.
     public var descriptorLimit = Int.max
+    /// The clients' share of these, on all listeners together; by default no limit.
+    public var socketsMax = Int.max
     /// A connection on which nothing happens for this long is closed; 10 min, as in Kafka.
     public var idleMax: TimeAmount = .minutes(10)
     /// Time for a request to arrive whole, and for a client to take a part of its answers; 30 s.

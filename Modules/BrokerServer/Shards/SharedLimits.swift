@@ -1,5 +1,6 @@
 import ActivityLog
 import Synchronization
+import TLS
 
 /// What all event loops of a broker count together, so that its limits do not grow with their
 /// number.
@@ -28,6 +29,10 @@ public final class SharedLimits: Sendable {
     let heldMessages = Atomic(0)
     /// The connections of clients.
     let connections: Mutex<ConnectionLimits>
+    /// Their sockets, from the moment when they are accepted.
+    let sockets: AcceptLimit
+    /// How many connections a listener accepts in a turn of its event loop.
+    let acceptsPerTurn: UInt
     /// What clients have used of their quotas.
     let quotaBuckets = Mutex(QuotaBuckets())
     /// The topics that clients have created.
@@ -50,11 +55,16 @@ public final class SharedLimits: Sendable {
 
     /// Begins to count what the options limit.
     public init(_ options: BrokerOptions) {
+        let (socketsMax, listeners) = (options.limits.socketsMax, options.moreListeners.count + 1)
+        // The last sixteenth is for one more turn of each listener.
+        sockets = AcceptLimit(socketsMax: socketsMax - socketsMax / 16)
+        acceptsPerTurn = UInt(min(max(1, socketsMax / 16 / listeners), 64))
         connections = Mutex(
             ConnectionLimits(
                 totalMax: options.limits.connectionsMax,
                 perAddressMax: options.limits.connectionsPerAddressMax,
-                descriptorLimit: options.limits.descriptorLimit
+                descriptorLimit: options.limits.descriptorLimit,
+                socketsMax: socketsMax
             )
         )
         creations = Mutex(TopicCreations(perSecond: options.autoCreateTopicsPerSecond))

@@ -278,7 +278,7 @@ final class ListenerShared: Sendable {
     func arrives(from address: SocketAddress?) -> PeerRefusal? {
         let bits = address.flatMap(IPAddressBits.init)
         let limited = options.tls?.isOptional == false ? bits : nil
-        let (now, limit) = (NIODeadline.now(), options.connectionsMax)
+        let (now, limit) = (NIODeadline.now(), options.arrivingMax)
         let refusal = state.withLock { state -> PeerRefusal? in
             guard state.allowList.allows(address) else { return .notAllowed }
             if let limited, !state.addresses.admits(limited, now: now) { return .tooOften }

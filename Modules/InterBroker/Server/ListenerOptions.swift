@@ -16,6 +16,8 @@ public struct ListenerOptions: Sendable {
     private(set) var limitRemark = ""
     /// For how many Raft streams there is room beside those; 1,024.
     var streamsMax = 1024
+    /// How many accepted connections may wait for an event loop; 1,024.
+    var arrivingMax = 1024
     /// How many requests of one connection may wait before the connection is not read; 16.
     public var waitingRequestsMax = 16
     /// The most bytes of one request's JSON; 16 MiB.
@@ -42,12 +44,14 @@ public struct ListenerOptions: Sendable {
     /// Options with default values.
     public init() {}
 
-    /// Lowers ``connectionsMax`` to a quarter of the files that the process may have open.
+    /// Lowers the limits to the listener's share of the files that the process may have open.
     ///
     /// A daemon ends if its log cannot open a file.
-    public mutating func fit(openFiles: Int) {
-        guard openFiles / 4 < connectionsMax else { return }
-        connectionsMax = openFiles / 4
+    public mutating func fit(sockets: Int, of openFiles: Int) {
+        streamsMax = min(streamsMax, sockets / 4)
+        arrivingMax = min(arrivingMax, sockets / 4)
+        guard sockets / 2 < connectionsMax else { return }
+        connectionsMax = sockets / 2
         limitRemark = ": the process may have \(openFiles) files open (LimitNOFILE= of the unit)"
     }
 

@@ -1,4 +1,3 @@
-import InterBroker
 import KafkaProtocol
 import Model
 import NIOCore
@@ -101,12 +100,17 @@ import Testing
         #expect(limits.admit("a", descriptor: 12) == nil)
     }
 
-    @Test(arguments: [1024, 4096, 8192])
-    func `full listeners leave descriptors for the log`(limit: Int) {
-        let clients = ConnectionLimits(totalMax: 9, perAddressMax: 9, descriptorLimit: limit)
-        var peers = ListenerOptions()
-        peers.fit(openFiles: limit)
-        #expect(clients.descriptorsKept - peers.connectionsMax >= limit / 4)
+    @Test func `clients get only their share, however many descriptors are free`() {
+        var limits = ConnectionLimits(
+            totalMax: 999,
+            perAddressMax: 999,
+            descriptorLimit: 1024,
+            socketsMax: 80
+        )
+        for _ in 0..<70 { #expect(limits.admit("a") == nil) }
+        #expect(limits.admit("b") == .descriptors(limit: 1024, kept: 954))
+        limits.leave("a")
+        #expect(limits.admit("b") == nil)
     }
 
     @Test func `of many descriptors four thousand are kept`() {
