@@ -83,6 +83,18 @@ import ToolSupport
         #expect(kept(lost: ["cleanup.policy"], own: [:], policy: "compact") == policy)
     }
 
+    @Test(arguments: ["min.compaction.lag.ms", "delete.retention.ms"], ["compact", "delete"])
+    func `a limit of compaction stays while the copy is compacted`(name: String, policy: String) {
+        let limit = ConfigDescription(name: name, value: "30", isDefault: false, inherited: "0")
+        let kept = ShorterRetention(topic: "t", ownThere: [:], ownHere: [name: "30"]).replacements(
+            for: [name],
+            there: configs(policy: "delete") + [limit],
+            here: configs(policy: policy) + [limit]
+        )
+        let expected = policy == "compact" ? [name: "30"] : [:]
+        #expect(kept == expected)
+    }
+
     @Test(arguments: ["1", "7"])
     func `a reset that shortens no limit is copied`(retention: String) {
         let kept = ShorterRetention(topic: "t", ownThere: [:], ownHere: [:]).replacements(

@@ -10,6 +10,7 @@ struct ShorterRetention {
     let ownHere: [String: String]
 
     static let limits = ["retention.bytes", "retention.ms"]
+    private static let compactionLimits = ["delete.retention.ms", "min.compaction.lag.ms"]
 
     /// The settings there, as `name=value`, without which the copy deletes more.
     ///
@@ -24,9 +25,7 @@ struct ShorterRetention {
         var needed = cleansMore ? ["cleanup.policy=\(policy)"] : []
         let advised = cleansMore ? policy : own
         var names = policy.contains("delete") && advised.contains("delete") ? limits : []
-        if advised.contains("compact") {
-            names += ["delete.retention.ms", "min.compaction.lag.ms"]
-        }
+        if advised.contains("compact") { names += compactionLimits }
         for name in names {
             guard let kept = there[name], isShorter(here[name], than: kept) else { continue }
             needed.append("\(name)=\(kept)")
@@ -65,9 +64,11 @@ struct ShorterRetention {
             return needed.contains("\(name)=\(value)")
                 && (lost.contains(name) || (needsAll && !isChosen))
         }
-        guard needed.contains("\(policy)=compact"), kept[policy] == nil else { return kept }
+        guard kept[policy] == nil else { return kept }
         // The limits delete nothing there, but they do here: so they must not get shorter.
-        for one in here where Self.limits.contains(one.name) {
+        var names = needed.contains("\(policy)=compact") ? Self.limits : []
+        if needed.contains("\(policy)=delete") { names += lost.intersection(Self.compactionLimits) }
+        for one in here where names.contains(one.name) {
             if Self.isShorter(copy[one.name], than: one.value) { kept[one.name] = one.value }
         }
         return kept
