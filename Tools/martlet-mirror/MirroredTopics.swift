@@ -298,6 +298,13 @@ struct MirroredTopics {
         for name in left.merging(refused[topic.name] ?? [:], uniquingKeysWith: { $1 }).keys {
             confirmed[name] = overrides[topic][name]
         }
+        let ended = overrides[topic].keys.filter { confirmed[$0] == nil && settings[$0] == nil }
+        for name in ended.sorted() {
+            Terminal.say(
+                "martlet mirror: '\(topic.name)' needs no \(name) of its own any more: "
+                    + "it follows this cluster, also if that keeps less later"
+            )
+        }
         overrides[topic] = confirmed
         if settled[key] != settings { try await checkCopy(topic.name, against: settings) }
         settled[key] = settings.merging(left) { $1 }
