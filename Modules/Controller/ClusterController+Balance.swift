@@ -21,11 +21,7 @@ extension ClusterController {
             switch request.action {
             case .planReplicas, .planLeaders: break
             case .planDecommission: _ = try known(id)
-            case .decommission:
-                let broker = try known(id)
-                if store.metadata.broker(broker) != nil {
-                    try await commitOrThrow(.decommissionBroker(broker))
-                }
+            case .decommission: try await decommission(try known(id))
             case .recommission: try await commitOrThrow(.recommissionBroker(try known(id)))
             }
         } catch {
@@ -43,6 +39,18 @@ extension ClusterController {
         }
         lastPlan = plan
         return await plan.value
+    }
+
+    private func decommission(_ id: BrokerID) async throws(RequestFailure) {
+        guard store.metadata.broker(id) != nil else { return }
+        do throws(RequestFailure) {
+            try await commitOrThrow(.decommissionBroker(id))
+        } catch {
+            // An earlier decommission may have removed it while this command waited.
+            guard store.metadata.broker(id) == nil, store.metadata.isLeaving(id) else {
+                throw error
+            }
+        }
     }
 
     /// The broker that a request names, if the cluster has it or has decommissioned it.

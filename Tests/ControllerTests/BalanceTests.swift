@@ -37,6 +37,19 @@ import Testing
         world.metadata.replicaCount(on: id)
     }
 
+    @Test func `a decommission succeeds if an earlier one ends meanwhile`() async throws {
+        let world = try await started()
+        let controller = world.controller
+        world.log.hold { if case .decommissionBroker = $0 { true } else { false } }
+        let order = ControllerBalanceClusterRequest(.decommission, broker: 4, movesMax: 10)
+        let second = Task { try await controller.balanceCluster(order) }
+        while !world.log.isHolding { await Task.yield() }
+        _ = try await world.log.propose(.decommissionBroker(4))
+        try await world.settle("it is removed") { world.metadata.broker(4) == nil }
+        world.log.release()
+        #expect(try await second.value.errorCode == 0)
+    }
+
     @Test func `a new broker gets its share, a few partitions at a time`() async throws {
         let world = try await started()
         let whole = try await ask(world, .planReplicas)
