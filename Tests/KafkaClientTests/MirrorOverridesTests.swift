@@ -80,11 +80,22 @@ import ToolSupport
         }
     }
 
-    @Test(arguments: [("delete", "1"), ("compact", "30")])
-    func `a person's limit stays if it was in force`(policy: String, limit: String) async throws {
+    @Test(arguments: ["delete", "compact"])
+    func `a limit that the original may have lost is replaced`(policy: String) async throws {
         try await afterNewPolicy(copy: ["cleanup.policy": policy, "retention.ms": "1"]) {
             let found = await $0.limit
-            #expect(found == limit)
+            #expect(found == "30")
+        }
+    }
+
+    @Test func `the first settings are copied even if the copy's cannot be read`() async throws {
+        try await afterNewPolicy { clusters in
+            await clusters.here.with { $0.hiddenSettings = ["orders"] }
+            try await clusters.mirror()
+            #expect(await clusters.limit == "30")
+            await clusters.there.with { $0.settings[0]["retention.ms"] = "-1" }
+            try await clusters.mirror()
+            #expect(await clusters.limit == "-1")
         }
     }
 

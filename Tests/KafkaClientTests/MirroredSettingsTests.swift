@@ -116,6 +116,17 @@ import ToolSupport
         #expect(kept == ["retention.ms": "-1"])
     }
 
+    @Test(arguments: ["delete", "compact"])
+    func `a running mirror leaves a person's limit if it was in force`(policy: String) {
+        let (own, chosen) = (["cleanup.policy": "compact,delete"], ["retention.ms": "1"])
+        let kept = ShorterRetention(topic: "t", ownThere: own, ownHere: chosen).replacements(
+            for: [],
+            there: configs(policy: "compact,delete"),
+            here: configs(policy: policy, retention: "1")
+        )
+        #expect(kept.isEmpty == (policy == "delete"))
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

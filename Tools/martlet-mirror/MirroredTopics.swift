@@ -337,6 +337,7 @@ struct MirroredTopics {
         _ own: [String: String]
     ) async -> [String: String]? {
         let (name, before) = (topic.name, given(to: topic))
+        let isFirst = settled[Self.key(of: topic)] == nil
         let decisive = ShorterRetention.limits + ["cleanup.policy"]
         let hasLost = before.keys.contains { own[$0] == nil }
         let isChanged = hasLost || decisive.contains { own[$0] != before[$0] }
@@ -344,11 +345,11 @@ struct MirroredTopics {
         guard let there = try? await source.configs(ofTopic: name),
             let here = try? await target.configs(ofTopic: name),
             let ownHere = try? await target.ownConfigs(ofTopics: [name])[name]
-        else { return settled[Self.key(of: topic)] == nil && before.isEmpty ? [:] : nil }
+        else { return isFirst ? before.filter { own[$0.key] == nil } : nil }
         let released = releaseOverrides(of: topic, changedIn: ownHere)
         let comparison = ShorterRetention(topic: name, ownThere: own, ownHere: ownHere)
         let lost = Set(given(to: topic).keys).subtracting(own.keys)
-        let needed = comparison.replacements(for: lost, there: there, here: here)
+        let needed = comparison.replacements(for: lost, there: there, here: here, isFirst: isFirst)
         for (setting, value) in needed.sorted(by: <) where given(to: topic)[setting] != value {
             let was = ownHere[setting].flatMap { $0 == value ? nil : " (it had \($0))" } ?? ""
             Terminal.say(
@@ -363,9 +364,7 @@ struct MirroredTopics {
             )
         }
         // The first look warns in any case.
-        if !left.isEmpty, settled[Self.key(of: topic)] != nil {
-            await comparison.warn(from: source, to: target)
-        }
+        if !left.isEmpty, !isFirst { await comparison.warn(from: source, to: target) }
         return needed
     }
 

@@ -43,24 +43,28 @@ struct ShorterRetention {
     ///
     /// A reset would give the copy the values of its own cluster, which may keep less.
     /// What is still set for the original is copied in the same step.
+    /// - Parameter isFirst: whether the mirror has just started. With a new policy, the original
+    ///   may have lost a limit meanwhile, so that of the copy does not count as a person's.
     func replacements(
         for lost: Set<String>,
         there: [ConfigDescription],
-        here: [ConfigDescription]
+        here: [ConfigDescription],
+        isFirst: Bool = false
     ) -> [String: String] {
         var (original, copy): ([String: String], [String: String]) = ([:], [:])
         for one in there { original[one.name] = one.value }
         for one in here { copy[one.name] = lost.contains(one.name) ? one.inherited : one.value }
         // Another policy brings other limits into force.
         let policy = "cleanup.policy"
-        let needsAll = lost.contains(policy) || (ownThere[policy] ?? copy[policy]) != copy[policy]
+        let isNew = (ownThere[policy] ?? copy[policy]) != copy[policy]
+        let needsAll = isNew || lost.contains(policy)
         copy.merge(ownThere) { $1 }
         let needed = Self.needed(there: original, here: copy)
         let present = here.first { $0.name == policy }?.value ?? ""
         var kept = original.filter { name, value in
             // A person has set it for the copy, and it acts already: the change adds nothing to it.
             let way = Self.limits.contains(name) ? "delete" : "compact"
-            let isChosen = ownHere[name] != nil && present.contains(way)
+            let isChosen = ownHere[name] != nil && present.contains(way) && !(isFirst && isNew)
             return needed.contains("\(name)=\(value)")
                 && (lost.contains(name) || (needsAll && !isChosen))
         }
