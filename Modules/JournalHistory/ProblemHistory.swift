@@ -19,7 +19,12 @@ public struct ProblemHistory: Sendable {
     private let entries: [JournalEntry]
 
     /// Takes the entries of any number of journals, in any order.
-    public init(_ entries: [JournalEntry]) { self.entries = entries.sorted { $0.time < $1.time } }
+    ///
+    /// With the id of a cluster, those of others are left out: each machine has had a broker 1 of
+    /// its own, which stopped for ever when the machine joined.
+    public init(_ entries: [JournalEntry], cluster: String? = nil) {
+        self.entries = entries.keeping(cluster: cluster).sorted { $0.time < $1.time }
+    }
 
     /// The entry with which a problem began that is there now; nil if no journal tells.
     public func beginning(of problem: Problem) -> JournalEntry? {

@@ -30,6 +30,15 @@ import Testing
         #expect(history.beginning(of: .brokerAway(4)) == nil)
     }
 
+    @Test func `the broker 1 that a machine had before it joined does not count`() throws {
+        let entries = [
+            try entry(1, .daemonStopped, ["MARTLET_BROKER": "1", "MARTLET_CLUSTER": "former"]),
+            try entry(9, .brokerOffline, ["MARTLET_PEER": "broker 1", "MARTLET_CLUSTER": "ours"]),
+        ]
+        let history = ProblemHistory(entries, cluster: "ours")
+        #expect(history.beginning(of: .brokerAway(1))?.time == 9_000_000)
+    }
+
     @Test func `disks, damage and partitions have beginnings of their own`() throws {
         let place = ["MARTLET_BROKER": "1", "MARTLET_TOPIC": "orders", "MARTLET_PARTITION": "7"]
         let history = ProblemHistory([

@@ -62,7 +62,7 @@ struct Doctor: ToolCommand {
         }
         var findings = found
         if findings.contains(where: { $0.problem != nil }) {
-            let history = ProblemHistory(entries())
+            let history = ProblemHistory(entries(), cluster: report.cluster.clusterID)
             for place in findings.indices {
                 let entry = findings[place].problem.flatMap { history.beginning(of: $0) }
                 findings[place].since = entry.map { JournalClock.full($0.time) }
