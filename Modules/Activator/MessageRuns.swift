@@ -60,6 +60,8 @@ actor MessageRuns {
     private var idleReason: String?
     /// The error that the status shows, what stood there before, and for how many ticks more.
     private var trouble: (text: String, before: String?, ticks: Int)?
+    /// For how many ticks more a further error counts as a repeated one.
+    private var repeatTicks = 0
 
     private static let pauseMax = Duration.seconds(60)
     /// The consumer tells of an error every ten seconds while it lasts, and never of its end.
@@ -89,7 +91,9 @@ actor MessageRuns {
             counts.change { $0.obstacle = idleReason }
         case .trouble(let error, let isLasting):
             LogLines.trouble(error, isLasting: isLasting, logger)
-            if isLasting { show(error.description) }
+            // One error is usual when a leader moves; more of them may mean that nothing is read.
+            if isLasting || repeatTicks > 0 { show(error.description) }
+            if !isLasting { repeatTicks = Self.troubleTicks }
         case .records(let messages): for message in messages { begin(message) }
         case .lost(let ticket):
             runs[ticket]?.isLost = true
@@ -106,6 +110,7 @@ actor MessageRuns {
 
     /// Takes an error out of the status that has not come again; once a second.
     func forgetOldTrouble() {
+        repeatTicks = max(repeatTicks - 1, 0)
         trouble?.ticks -= 1
         guard let old = trouble, old.ticks == 0 else { return }
         trouble = nil

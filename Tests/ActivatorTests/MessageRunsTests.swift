@@ -62,6 +62,18 @@ import Testing
         #expect(counts.now.obstacle == before)
     }
 
+    @Test func `an error that may pass is shown when it comes again soon`() async throws {
+        let runs = try start()
+        let before = counts.now.obstacle
+        let error = KafkaClientError.badAnswer(address: "a:1", reason: "cut")
+        await runs.take(.trouble(error, isLasting: false))
+        for _ in 0..<MessageRuns.troubleTicks { await runs.forgetOldTrouble() }
+        await runs.take(.trouble(error, isLasting: false))
+        #expect(counts.now.obstacle == before)
+        await runs.take(.trouble(error, isLasting: false))
+        #expect(counts.now.obstacle == error.description)
+    }
+
     @Test func `the end of a unit does not hide that no partition is assigned`() async throws {
         let runs = try start()
         await runs.take(.records([message(1)]))
