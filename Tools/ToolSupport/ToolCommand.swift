@@ -138,7 +138,10 @@ extension KafkaClientError {
         case .unknownPartition(let topic, _):
             "`martlet topic describe \(ShellWord.topic(topic))` shows what there is."
         case .encryption:
-            "`tls` of a context in ~/.config/martlet/client.yaml says how: man martlet"
+            """
+            `tls` of a context in ~/.config/martlet/client.yaml says how: man martlet. With \
+            --bootstrap or MARTLET_BOOTSTRAP, that file is read only if you add --context NAME.
+            """
         case .login:
             "User, password and mechanism stand in ~/.config/martlet/client.yaml: man martlet"
         case .refused(.topicAuthorizationFailed, _), .refused(.groupAuthorizationFailed, _),
