@@ -373,7 +373,7 @@ let testTargets: [Target] = [
     tests("RaftTransport", ["Disk", "Certificates", "Security", "TLS", "TestBuild"]),
     tests("Controller", ["LogCapture", "TestBuild"]),
     tests("BrokerServer", counting + ["LogCapture", "Captures", "Certificates", nioEmbedded]),
-    tests("Console", ["Certificates"]),
+    tests("Console", ["Certificates", nioEmbedded]),
     tests("DaemonAssembly", ["Certificates", "LogCapture"]),
     shared("TestBuild"),
     // All tests are one executable, and this makes them run one at a time.

@@ -15,9 +15,13 @@ final class ConsoleConnections: Sendable {
     init(countMax: Int) { open = Mutex(ConnectionPlaces(countMax: countMax)) }
 
     /// Takes a new connection in, and closes another one if there are too many.
+    ///
+    /// - Thread: the connection's event loop.
     func admit(_ channel: any Channel) {
+        try? channel.pipeline.syncOperations.addHandler(SocketEnd(), position: .first)
         let address = channel.remoteAddress?.ipAddress ?? ""
-        open.withLock { $0.add(channel, from: address) }?.close(promise: nil)
+        let oldest = open.withLock { $0.add(channel, from: address) }
+        if let oldest { SocketEnd.close(oldest) }
         channel.closeFuture.whenComplete { [self] _ in _ = open.withLock { $0.remove(channel) } }
     }
 
@@ -35,4 +39,21 @@ final class ConsoleConnections: Sendable {
 
     /// Notes that a socket has taken an answer, or is closed.
     func releaseUnsent(_ bytes: Int) { unsentBytes.withLock { $0 -= bytes } }
+}
+
+/// Marks the place in a pipeline between the socket and TLS.
+private final class SocketEnd: ChannelInboundHandler {
+    typealias InboundIn = NIOAny
+
+    /// Closes a connection without waiting for the client.
+    ///
+    /// TLS would wait a second for its last word. Silent clients could so use up the listener's
+    /// sockets, and all others would wait behind them.
+    static func close(_ channel: any Channel) {
+        channel.close(promise: nil)
+        channel.eventLoop.execute {
+            let end = try? channel.pipeline.syncOperations.context(handlerType: SocketEnd.self)
+            end?.close(promise: nil)
+        }
+    }
 }

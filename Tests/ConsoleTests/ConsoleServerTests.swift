@@ -1,3 +1,5 @@
+// For sockaddr_in, which the compiler takes from there once a file of these tests has.
+import CNIOLinux
 import Glibc
 import Model
 import NIOCore
