@@ -11,11 +11,12 @@ extension ClusterTests {
             try await TestCluster.run("oversized") { cluster in
                 let addresses = cluster.bootstrap.split(separator: ",").map { Address(String($0)) }
                 let client = ClusterClient(bootstrap: addresses.compactMap(\.self))
-                // In JSON each of these bytes takes six, and each partition repeats the name.
-                let topic = String(repeating: "\u{1}", count: 32_000)
-                var moves: [(partition: PartitionName, brokers: [Int32]?)] = []
-                for number in Int32(0)..<100 { moves.append((PartitionName(topic, number), [1])) }
-                let outcomes = try? await client.reassign(moves)
+                // In JSON each of these bytes takes six.
+                let configs = [("retention.ms", String(repeating: "\u{1}", count: 32_000))]
+                let topics = (0..<100).map {
+                    NewTopic(name: "t\($0)", partitions: 1, replicationFactor: 1, configs: configs)
+                }
+                let outcomes = try? await client.create(topics: topics)
                 await client.close()
                 let error = try #require(outcomes?.first?.error)
                 #expect("\(error)".contains("too large"), "\(error)")
