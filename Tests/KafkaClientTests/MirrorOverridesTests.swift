@@ -52,8 +52,7 @@ import ToolSupport
         for broker in [there, here] { await broker.stop() }
     }
 
-    @Test func `the next mirror follows a limit, and resets it when it is not needed`() async throws
-    {
+    @Test func `the next mirror follows the longer limit of both clusters`() async throws {
         try await afterNewPolicy { clusters in
             #expect(await clusters.limit == "30")
             await clusters.there.with { $0.clusterSettings["retention.ms"] = "90" }
@@ -61,10 +60,8 @@ import ToolSupport
             #expect(await clusters.limit == "90")
             await clusters.here.with { $0.clusterSettings["retention.ms"] = "365" }
             try await clusters.mirror()
-            #expect(await clusters.limit == nil)
-            // The same value is a person's now.
-            await clusters.here.with { $0.settings = [["retention.ms": "90"]] }
-            await clusters.here.with { $0.settings[0]["cleanup.policy"] = "compact,delete" }
+            #expect(await clusters.limit == "365")
+            await clusters.here.with { $0.clusterSettings["retention.ms"] = "7" }
             try await clusters.mirror()
             #expect(await clusters.limit == "90")
         }

@@ -298,13 +298,6 @@ struct MirroredTopics {
         for name in left.merging(refused[topic.name] ?? [:], uniquingKeysWith: { $1 }).keys {
             confirmed[name] = overrides[topic][name]
         }
-        let ended = overrides[topic].keys.filter { confirmed[$0] == nil && settings[$0] == nil }
-        for name in ended.sorted() {
-            Terminal.say(
-                "martlet mirror: '\(topic.name)' needs no \(name) of its own any more: "
-                    + "it follows this cluster, also if that keeps less later"
-            )
-        }
         overrides[topic] = confirmed
         if settled[key] != settings { try await checkCopy(topic.name, against: settings) }
         settled[key] = settings.merging(left) { $1 }
@@ -349,7 +342,11 @@ struct MirroredTopics {
         let released = releaseOverrides(of: topic, changedIn: ownHere)
         let comparison = ShorterRetention(topic: name, ownThere: own, ownHere: ownHere)
         let lost = Set(given(to: topic).keys).subtracting(own.keys)
-        let needed = comparison.replacements(for: lost, there: there, here: here, isFirst: isFirst)
+        var needed = comparison.replacements(for: lost, there: there, here: here, isFirst: isFirst)
+        // An override is not reset if this cluster keeps enough: it may keep less again.
+        for one in here where lost.contains(one.name) && overrides[topic][one.name] != nil {
+            needed[one.name] = needed[one.name] ?? one.inherited
+        }
         for (setting, value) in needed.sorted(by: <) where given(to: topic)[setting] != value {
             let was = ownHere[setting].flatMap { $0 == value ? nil : " (it had \($0))" } ?? ""
             Terminal.say(

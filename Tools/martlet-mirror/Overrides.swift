@@ -3,7 +3,7 @@ import KafkaClient
 /// The settings that a mirror has given to copies so that they keep as much as their originals.
 ///
 /// A cluster does not tell who has made a setting. So they are noted: otherwise the next mirror
-/// would take them for a person's, and neither change nor reset them.
+/// would take them for a person's, and never raise them.
 struct Overrides {
     /// Those of one topic.
     struct Note: Codable, Equatable {
