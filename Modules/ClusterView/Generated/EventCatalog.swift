@@ -88,6 +88,8 @@ A controller that has lost its data may have begun a new cluster. If most contro
 their data: stop that one, move its new data directory away, name all controllers in its list,
 start it, and run martlet cluster replace-controller. If not: stop all controllers, move their
 data directories away, and run martlet cluster recover-controllers.
+In both cases, first stop a broker that has joined the new cluster, and move its new data
+directory away. Keep it: what clients have written there is nowhere else.
 -- 5c1f0c9d7f0a4d0c8f4ff2b1d6a7e390
 Subject: The cluster uses the features of a newer release
 Every daemon knows them, so nothing needs to be done. From now on a daemon of an older release is
