@@ -127,6 +127,21 @@ import ToolSupport
         #expect(kept.isEmpty == (policy == "delete"))
     }
 
+    @Test(arguments: ["-1", "7"])
+    func `an override never keeps less than the original, even if it is idle`(inherited: String) {
+        let there = configs(policy: "compact", retention: "30")
+        var here =
+            there + [
+                ConfigDescription(name: "retention.bytes", value: "-1", isDefault: true)
+            ]
+        here[1].inherited = inherited
+        let held: Set = ["cleanup.policy", "retention.ms"]
+        let kept = ShorterRetention(topic: "t", ownThere: [:], ownHere: [:])
+            .replacements(for: held, held: held, there: there, here: here)
+        let longer = inherited == "7" ? "30" : "-1"
+        #expect(kept == ["cleanup.policy": "compact", "retention.ms": longer])
+    }
+
     /// Each of the two steps may also have a setting that the copy refuses.
     @Test(arguments: [nil, "old"] as [String?], [nil, "new"] as [String?])
     func `a copy never has a mix of old and new settings`(old: String?, new: String?) async throws {

@@ -342,11 +342,13 @@ struct MirroredTopics {
         let released = releaseOverrides(of: topic, changedIn: ownHere)
         let comparison = ShorterRetention(topic: name, ownThere: own, ownHere: ownHere)
         let lost = Set(given(to: topic).keys).subtracting(own.keys)
-        var needed = comparison.replacements(for: lost, there: there, here: here, isFirst: isFirst)
-        // An override is not reset if this cluster keeps enough: it may keep less again.
-        for one in here where lost.contains(one.name) && overrides[topic][one.name] != nil {
-            needed[one.name] = needed[one.name] ?? one.inherited
-        }
+        let needed = comparison.replacements(
+            for: lost,
+            held: lost.intersection(overrides[topic].keys),
+            there: there,
+            here: here,
+            isFirst: isFirst
+        )
         for (setting, value) in needed.sorted(by: <) where given(to: topic)[setting] != value {
             let was = ownHere[setting].flatMap { $0 == value ? nil : " (it had \($0))" } ?? ""
             Terminal.say(

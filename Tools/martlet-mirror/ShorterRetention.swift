@@ -43,10 +43,14 @@ struct ShorterRetention {
     ///
     /// A reset would give the copy the values of its own cluster, which may keep less.
     /// What is still set for the original is copied in the same step.
-    /// - Parameter isFirst: whether the mirror has just started. With a new policy, the original
-    ///   may have lost a limit meanwhile, so that of the copy does not count as a person's.
+    /// - Parameters:
+    ///   - held: those of `lost` that are overrides. They are never reset, because a cluster that
+    ///     keeps enough now may keep less later.
+    ///   - isFirst: whether the mirror has just started. With a new policy, the original may have
+    ///     lost a limit meanwhile, so that of the copy does not count as a person's.
     func replacements(
         for lost: Set<String>,
+        held: Set<String> = [],
         there: [ConfigDescription],
         here: [ConfigDescription],
         isFirst: Bool = false
@@ -59,6 +63,10 @@ struct ShorterRetention {
         let isNew = (ownThere[policy] ?? copy[policy]) != copy[policy]
         let needsAll = isNew || lost.contains(policy)
         copy.merge(ownThere) { $1 }
+        // A policy is that of the original; a limit is the longer one of both clusters.
+        for name in held where !Self.isShorter(original[name], than: copy[name]) {
+            copy[name] = original[name] ?? ownHere[name]
+        }
         let needed = Self.needed(there: original, here: copy)
         let present = here.first { $0.name == policy }?.value ?? ""
         var kept = original.filter { name, value in
@@ -68,6 +76,7 @@ struct ShorterRetention {
             return needed.contains("\(name)=\(value)")
                 && (lost.contains(name) || (needsAll && !isChosen))
         }
+        for name in held { kept[name] = copy[name] }
         guard kept[policy] == nil else { return kept }
         // The limits delete nothing there, but they do here: so they must not get shorter.
         var names = needed.contains("\(policy)=compact") ? Self.limits : []
