@@ -92,8 +92,8 @@ private struct Pair {
         try await new.succeed("cluster", "config --config log.retention.ms=7d")
         try await old.succeed("topic", "alter orders --config retention.ms=9000000000")
         var topics = topics("orders")
-        func follow(to value: String?) async throws {
-            try await eventually("the copy has \(value ?? "no retention")") {
+        func follow(to value: String) async throws {
+            try await eventually("the copy has \(value)") {
                 _ = try await topics.look()
                 let own = try await target.ownConfigs(ofTopics: ["orders"])["orders"]
                 return own?["retention.ms"] == value
@@ -102,8 +102,12 @@ private struct Pair {
         try await follow(to: "9000000000")
         try await old.succeed("topic", "alter orders --reset retention.ms")
         try await follow(to: "-1")
+        try await old.succeed("cluster", "config --config log.retention.ms=8000000000")
+        try await follow(to: "8000000000")
+        // The limit stays set, because this cluster may keep less again.
         try await new.succeed("cluster", "config --reset log.retention.ms")
-        try await follow(to: nil)
+        try await follow(to: "-1")
+        try await old.succeed("cluster", "config --reset log.retention.ms")
     }
 
     /// Records that are not copied since another partition has failed do not count as copied.
