@@ -313,14 +313,7 @@ import ToolSupport
         let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
         await there.with { $0.clusterID = "other" }
         try await ClusterClientTests.send(["a", "b", "c"], over: source)
-        let all = TopicChoice([])
-        var loop = try await MirrorLoop(
-            from: source,
-            to: target,
-            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
-            groupSource: nil,
-            endsWhenCopied: true
-        )
+        var loop = try await MirrorLoop.ofAll(from: source, to: target)
         // At 0 there is no gap, and at 2 nothing follows.
         for offset in Int64(0)...2 {
             let batch = try FetchedBatch(Self.batch(["a"], at: offset), of: Self.place, from: 0)

@@ -8,6 +8,25 @@ import ToolSupport
 
 @testable import MirrorVerb
 
+extension MirrorLoop {
+    /// A mirror of all topics.
+    static func ofAll(
+        from source: ClusterClient,
+        to target: ClusterClient,
+        groups: Bool = false,
+        ends: Bool = true
+    ) async throws -> MirrorLoop {
+        let all = TopicChoice([])
+        return try await MirrorLoop(
+            from: source,
+            to: target,
+            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
+            groupSource: groups ? source : nil,
+            endsWhenCopied: ends
+        )
+    }
+}
+
 /// A mirror that keeps running, between two fake clusters.
 @Suite(.timeLimit(.minutes(1))) struct MirrorLoopTests {
     private static let first = FakeBroker.PartitionKey(topic: "orders", partition: 0)
@@ -39,13 +58,11 @@ import ToolSupport
         try await ClusterClientTests.send(["a", "b"], over: source)
         let lines = Lines()
         let mirror = Task {
-            let all = TopicChoice([])
-            var loop = try await MirrorLoop(
+            var loop = try await MirrorLoop.ofAll(
                 from: source,
                 to: target,
-                topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
-                groupSource: source,
-                endsWhenCopied: false
+                groups: true,
+                ends: false
             )
             let short = Duration.milliseconds(20)
             loop.pauses = MirrorLoop.Pauses(look: short, group: short, retry: short)
@@ -81,14 +98,8 @@ import ToolSupport
                 return .none
             }
         }
-        let (all, lines) = (TopicChoice([]), Lines())
-        var loop = try await MirrorLoop(
-            from: source,
-            to: target,
-            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
-            groupSource: source,
-            endsWhenCopied: true
-        )
+        let lines = Lines()
+        var loop = try await MirrorLoop.ofAll(from: source, to: target, groups: true)
         loop.say = { line in lines.all.withLock { $0.append(line) } }
         try await loop.run()
         #expect(await here.values("orders") == ["other", "new"])

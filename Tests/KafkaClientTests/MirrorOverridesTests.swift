@@ -34,14 +34,7 @@ import ToolSupport
         }
         await here.with { ($0.clusterSettings, $0.settings) = (["retention.ms": "7"], [copy]) }
         let clusters = Clusters(there: there, here: here) {
-            let all = TopicChoice([])
-            var loop = try await MirrorLoop(
-                from: source,
-                to: target,
-                topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
-                groupSource: nil,
-                endsWhenCopied: true
-            )
+            var loop = try await MirrorLoop.ofAll(from: source, to: target)
             try await loop.run()
         }
         await #expect(throws: Never.self) {
