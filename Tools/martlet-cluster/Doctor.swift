@@ -56,7 +56,7 @@ struct Doctor: ToolCommand {
             report.unknownLeaders = unknown
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
-            let signs = await client.signsOfLife(of: addresses)
+            let signs = await client.signsOfLife(of: addresses, missedBy: report.cluster.clusterID)
             let isLed = (try? report.controllers.get()) != nil
             return (report, Finding.correcting(all, by: signs, isLed: isLed))
         }
