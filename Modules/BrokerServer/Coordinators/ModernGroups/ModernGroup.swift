@@ -27,7 +27,7 @@ struct ModernMember: Sendable {
     var trustedSince = NIODeadline.distantPast
     /// By this factor its short intervals between heartbeats are longer than those of others.
     var slowness = 1
-    /// The generation of a converted group's record, while the member is known only from there.
+    /// The stored generation of a classic member, while it is known only from the log.
     var storedGeneration: Int32?
 
     var isClassic: Bool { subscription.classic != nil }
@@ -109,6 +109,11 @@ struct ModernGroup: Sendable {
             member.target = image.targets[memberID] ?? []
             member.assignment = image.assignments[memberID] ?? MemberAssignment()
             renew(&member, context)
+            // A conversion may have stored an id that its client had replaced already. Such a
+            // member has had no other epoch since.
+            if member.isClassic, member.assignment.previousEpoch == 0 {
+                member.storedGeneration = member.assignment.epoch
+            }
             if !member.assignment.revoking.isEmpty {
                 member.revocationEnd = context.now.uptime + member.rebalanceTimeout
             }

@@ -386,10 +386,11 @@ import Testing
         #expect(driver.group?.instances["one"] == restarted.memberID)
     }
 
-    @Test(arguments: [false, true])
-    func `a new id that was not stored yet is not fenced after a conversion`(isReplaced: Bool)
-        throws
-    {
+    @Test(arguments: [false, true], 0...2)
+    func `a new id that was not stored yet is not fenced after a conversion`(
+        isReplaced: Bool,
+        laterCoordinators: Int
+    ) throws {
         func join(_ id: String) throws -> JoinAnswer {
             var request = driver.joinRequest(id)
             request.instanceID = "one"
@@ -405,6 +406,7 @@ import Testing
         let unstored = try join("")
         driver.failOver()
         try driver.answer(Driver.joining("new"))
+        for _ in 0..<laterCoordinators { driver.failOver() }
         #expect(driver.group?.instances["one"] == stored.memberID)
 
         #expect(heartbeat("older", stored.generation) == .fencedInstanceID)
