@@ -81,6 +81,7 @@ struct MirrorLoop {
         positions = earlier.positions
         noted = positions
         self.topics.overrides = earlier.overrides
+        self.topics.sourceID = there.clusterID
     }
 
     /// Copies until everything is copied, or for ever.

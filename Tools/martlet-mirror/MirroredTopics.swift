@@ -22,6 +22,8 @@ struct MirroredTopics {
 
     private let source: ClusterClient
     private let target: ClusterClient
+    /// The id of the cluster there when the mirror began; the positions are noted under it.
+    var sourceID: String?
     private let choice: TopicChoice
     private let replicationFactor: Int16?
     /// The settings there that were dealt with, by the name and the id of the topic here.
@@ -85,6 +87,10 @@ struct MirroredTopics {
             return Found()
         }
         let cluster = try await target.describe(topics: names)
+        if let sourceID, cluster.clusterID == sourceID {
+            let reason = "--bootstrap now leads to the cluster that is copied"
+            throw .refused(.inconsistentClusterID, message: reason)
+        }
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var new: [String] = []
         for topic in there {
@@ -128,9 +134,13 @@ struct MirroredTopics {
     private mutating func lookThere() async throws(KafkaClientError) -> (
         topics: [TopicDescription], settings: [String: [String: String]]
     ) {
-        let chosen = try await source.describe(topics: nil).topics.filter {
-            choice.contains($0.name) && !$0.isInternal
+        let cluster = try await source.describe(topics: nil)
+        // After a failover the address may lead here: each copied record would be copied again.
+        if let sourceID, let id = cluster.clusterID, id != sourceID {
+            let reason = "--from leads to another cluster than when the mirror began"
+            throw .refused(.inconsistentClusterID, message: reason)
         }
+        let chosen = cluster.topics.filter { choice.contains($0.name) && !$0.isInternal }
         refused = refused.filter { name, _ in chosen.contains { $0.name == name } }
         uncompared.formIntersection(chosen.map(\.name))
         let earlier = postponed
