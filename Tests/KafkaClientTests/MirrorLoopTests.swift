@@ -128,6 +128,28 @@ extension MirrorLoop {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `settings are compared over the client that does not fetch`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (beside, second) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        let all = TopicChoice([])
+        var loop = try await MirrorLoop(
+            from: source,
+            to: target,
+            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
+            groupSource: second,
+            endsWhenCopied: true
+        )
+        try await loop.run()
+        #expect(await beside.with { $0.requests[.describeConfigs] } != nil)
+        for client in [source, second, target] { await client.close() }
+        for broker in [there, beside, here] { await broker.stop() }
+    }
+
     @Test func `a mirror warns of records that come between its own`() async throws {
         try await withMirror { there, here, lines in
             #expect(lines.count("warning") == 0)

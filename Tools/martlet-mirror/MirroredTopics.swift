@@ -21,6 +21,8 @@ struct MirroredTopics {
     }
 
     private let source: ClusterClient
+    /// Asks there about single topics: over `source`, each question waits for a fetch.
+    var settingsSource: ClusterClient
     private let target: ClusterClient
     /// The id of the cluster there when the mirror began; the positions are noted under it.
     var sourceID: String?
@@ -66,6 +68,7 @@ struct MirroredTopics {
         replicationFactor: Int16?
     ) {
         self.source = source
+        settingsSource = source
         self.target = target
         self.choice = choice
         self.replicationFactor = replicationFactor
@@ -328,7 +331,7 @@ struct MirroredTopics {
         }
         try await keepRecordsUnchanged(in: topic, own: here)
         await ShorterRetention(topic: topic, ownThere: settings, ownHere: here)
-            .warn(from: source, to: target)
+            .warn(from: settingsSource, to: target)
     }
 
     /// The settings without which a change of the original's `own` ones would delete more here.
@@ -345,7 +348,7 @@ struct MirroredTopics {
         let hasLost = before.keys.contains { own[$0] == nil }
         let isChanged = hasLost || decisive.contains { own[$0] != before[$0] }
         guard isChanged || !overrides[topic].isEmpty else { return [:] }
-        guard let there = try? await source.configs(ofTopic: name),
+        guard let there = try? await settingsSource.configs(ofTopic: name),
             let here = try? await target.configs(ofTopic: name),
             let ownHere = try? await target.ownConfigs(ofTopics: [name])[name]
         else { return isFirst ? before.filter { own[$0.key] == nil } : nil }
@@ -373,7 +376,7 @@ struct MirroredTopics {
             )
         }
         // The first look warns in any case.
-        if !left.isEmpty, !isFirst { await comparison.warn(from: source, to: target) }
+        if !left.isEmpty, !isFirst { await comparison.warn(from: settingsSource, to: target) }
         return needed
     }
 
