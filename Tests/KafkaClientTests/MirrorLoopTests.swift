@@ -16,7 +16,7 @@ extension MirrorLoop {
         groups: Bool = false,
         ends: Bool = true
     ) async throws -> MirrorLoop {
-        let all = TopicChoice([])
+        let all = TopicChoice([], except: [PositionTopic.name])
         return try await MirrorLoop(
             from: source,
             to: target,

@@ -87,7 +87,7 @@ struct MirrorLoop {
 
     /// Copies until everything is copied, or for ever.
     mutating func run() async throws {
-        var found = try await topics.look()
+        var found = try await topics.look(after: positions)
         guard !found.partitions.isEmpty else {
             guard lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
             throw ToolFailure(
@@ -155,7 +155,7 @@ struct MirrorLoop {
         while true {
             try await Task.sleep(for: pauses.retry)
             do throws(KafkaClientError) {
-                let found = try await topics.look()
+                let found = try await topics.look(after: positions)
                 if !found.partitions.isEmpty { return found }
             } catch {
                 guard error.isPassing else { throw error }
@@ -396,7 +396,7 @@ struct MirrorLoop {
             if !endsWhenCopied, lastLook.duration(to: .now) > pauses.look {
                 // The failures have passed. The next one of an idle partition has the same offset.
                 failedAt = [:]
-                let now = try await topics.look()
+                let now = try await topics.look(after: positions)
                 if now != found { return now }
                 if await hasShortCopy(session) { return found }
                 lastLook = .now

@@ -32,6 +32,10 @@ struct MirroredTopics {
     private var settled: [String: [String: String]] = [:]
     /// The settings here that differ from those there, so that records stay.
     var overrides = Overrides()
+    /// Where the copies here come from.
+    private var origins = Origins()
+    /// Where the topics there come from that are copies of topics here.
+    private var originsThere = Origins()
     /// Stands in `settled` for an unconfirmed change; it differs from every value there.
     private static let valueInDoubt = "?"
     /// The topics that lack settings here because the controllers did not answer.
@@ -42,6 +46,8 @@ struct MirroredTopics {
     private(set) var givenUp: Set<String> = []
     /// The topics that could not be read there or made here at the last look, and why.
     private var postponed: [String: String] = [:]
+    /// The same of the look before, so that each reason is said once.
+    private var earlierReasons: [String: String] = [:]
     /// The settings there that were refused here, by the name of the topic.
     private var refused: [String: [String: String]] = [:]
     /// The topics whose settings stay as they are here, because they could not be compared.
@@ -82,7 +88,21 @@ struct MirroredTopics {
     }
 
     /// Looks for what is there, and makes it so here.
-    mutating func look() async throws(KafkaClientError) -> Found {
+    ///
+    /// - Parameter positions: how far the partitions are copied.
+    mutating func look(
+        after positions: [PartitionName: CopyPosition] = [:]
+    ) async throws(KafkaClientError) -> Found {
+        origins = Origins(positions)
+        // A look that has failed may not have come to all topics.
+        earlierReasons.merge(postponed) { $1 }
+        postponed = [:]
+        let found = try await lookAtBoth()
+        earlierReasons = [:]
+        return found
+    }
+
+    private mutating func lookAtBoth() async throws(KafkaClientError) -> Found {
         let (there, settings) = try await lookThere()
         let names = there.map(\.name)
         guard !names.isEmpty else {
@@ -96,7 +116,8 @@ struct MirroredTopics {
         }
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var new: [String] = []
-        for topic in there {
+        await postponeCopies(among: there, of: here, clusterID: cluster.clusterID)
+        for topic in there where postponed[topic.name] == nil {
             let known = here[topic.name]
             if try await make(topic, as: known, brokers: cluster.brokers.count) {
                 new.append(topic.name)
@@ -117,6 +138,32 @@ struct MirroredTopics {
         }
         leaveOutLeaderless(of: there + made, from: &found)
         return found
+    }
+
+    /// Leaves out the topics there that were copied from here: they would come back doubled.
+    private mutating func postponeCopies(
+        among there: [TopicDescription],
+        of here: [String: TopicDescription],
+        clusterID: String?
+    ) async {
+        var hasRead = false
+        for topic in there {
+            guard let id = here[topic.name]?.id, id != .zero, let clusterID,
+                !origins.contains(copy: id, of: topic.id)
+            else { continue }
+            if !hasRead, !originsThere.contains(copy: topic.id, of: id) {
+                hasRead = true
+                // A mirror needs no right to read them.
+                let notes = try? await PositionTopic.positions(in: settingsSource, from: clusterID)
+                originsThere = notes.map { Origins($0) } ?? originsThere
+            }
+            guard originsThere.contains(copy: topic.id, of: id) else { continue }
+            let reason = """
+                it was mirrored from here, so its records would be doubled. To go back, stop that \
+                mirror, save the topic here with martlet backup, and delete it here
+                """
+            postpone(topic.name, reason)
+        }
     }
 
     /// Takes out the partitions that would keep all others from being copied.
@@ -146,35 +193,32 @@ struct MirroredTopics {
         let chosen = cluster.topics.filter { choice.contains($0.name) && !$0.isInternal }
         refused = refused.filter { name, _ in chosen.contains { $0.name == name } }
         uncompared.formIntersection(chosen.map(\.name))
-        let earlier = postponed
-        postponed = [:]
         for name in choice.missing(among: chosen.map(\.name)) {
             let reason = "it does not exist there, or may not be copied"
-            postpone(name, reason, earlierReason: earlier[name])
+            postpone(name, reason)
         }
         var readable: [TopicDescription] = []
         for topic in chosen where !givenUp.contains(topic.name) {
             if topic.error == nil, !topic.partitions.isEmpty {
-                postponed[topic.name] = earlier[topic.name]
                 readable.append(topic)
             } else {
                 let reason = "the other cluster does not tell its partitions"
-                postpone(topic.name, reason, earlierReason: earlier[topic.name])
+                postpone(topic.name, reason)
             }
         }
         guard !readable.isEmpty else { return ([], [:]) }
         let names = readable.map(\.name)
         let settings = try await source.ownConfigs(ofTopics: names, skipsForbidden: true)
         for name in names where settings[name] == nil {
-            postpone(name, "the user may not read its settings there", earlierReason: earlier[name])
+            postpone(name, "the user may not read its settings there")
         }
         return (readable.filter { settings[$0.name] != nil }, settings)
     }
 
     /// Leaves a topic to the next look, and says why unless that was said.
-    private mutating func postpone(_ topic: String, _ reason: String, earlierReason: String?) {
+    private mutating func postpone(_ topic: String, _ reason: String) {
         postponed[topic] = reason
-        guard reason != earlierReason else { return }
+        guard reason != earlierReasons[topic] else { return }
         Terminal.say("martlet mirror: '\(topic)' is not copied for now: \(reason)")
     }
 
@@ -185,9 +229,8 @@ struct MirroredTopics {
         brokers: Int
     ) async throws(KafkaClientError) -> Bool {
         let count = topic.partitions.count
-        let earlierReason = postponed.removeValue(forKey: topic.name)
         guard known?.error != .topicAuthorizationFailed else {
-            postpone(topic.name, "the user has no rights for it here", earlierReason: earlierReason)
+            postpone(topic.name, "the user has no rights for it here")
             return false
         }
         let outcome: TopicOutcome?
@@ -221,7 +264,7 @@ struct MirroredTopics {
         case .refused(.topicAlreadyExists, _): break
         case let error?:
             // A controller or a broker may only be away: the next look tries again.
-            postpone(topic.name, "\(error)", earlierReason: earlierReason)
+            postpone(topic.name, "\(error)")
         }
         return false
     }
@@ -232,7 +275,7 @@ struct MirroredTopics {
 
     private mutating func waitForSettings(of topic: String) {
         guard waitingForSettings.insert(topic).inserted else { return }
-        postpone(topic, Self.reasonToWait, earlierReason: nil)
+        postpone(topic, Self.reasonToWait)
     }
 
     /// Says once that changes wait: without the right to read settings, they would wait for ever.
@@ -255,15 +298,36 @@ struct MirroredTopics {
         var hasWaitedInVain = false
         for topic in topics {
             // Each try waits for the controllers, and holds up the offsets of groups.
-            if hasWaitedInVain, given(to: topic).values.contains(Self.valueInDoubt) { continue }
-            let original = there[topic.name] ?? [:]
-            guard let needed = await neededOverrides(of: topic, original) else {
-                holdSettings(of: topic.name)
+            if hasWaitedInVain, given(to: topic).values.contains(Self.valueInDoubt) {
+                _ = try await postponeIfCreatedAnew(topic)
                 continue
             }
+            let original = there[topic.name] ?? [:]
+            guard let needed = try await neededOverrides(of: topic, original) else { continue }
             uncompared.remove(topic.name)
             if try await !give(original, and: needed, to: topic) { hasWaitedInVain = true }
         }
+    }
+
+    /// Leaves a copy as it is if its original was deleted and created anew; false if it was not.
+    ///
+    /// That may have been a mistake, and then only the copy has the records. While nothing is
+    /// copied its positions name the deleted topic, so that the next mirror knows of it, too.
+    /// - Parameter needed: the settings that keep these records; nil if they are not known.
+    private mutating func postponeIfCreatedAnew(
+        _ topic: TopicDescription,
+        needing needed: [String]? = nil
+    ) async throws(KafkaClientError) -> Bool {
+        guard try await origins.hasLostOriginal(topic, in: source) else { return false }
+        let reason = needed.map {
+            """
+            its settings could delete the old records here. Set \($0.joined(separator: " ")) \
+            there, or delete the copy if nobody needs them
+            """
+        }
+        let unknown = "its settings cannot be compared with those here"
+        postpone(topic.name, "it was created anew there, and \(reason ?? unknown)")
+        return true
     }
 
     private static func key(of topic: TopicDescription) -> String { "\(topic.name) \(topic.id)" }
@@ -287,7 +351,7 @@ struct MirroredTopics {
             Terminal.say("martlet mirror: '\(topic.name)' is without \($0)")
         }
         let old = refused[topic.name, default: [:]].filter { settings[$0.key] == $0.value }
-        refused[topic.name] = await missing(old.merging(new.refused) { $1 }, in: topic.name)
+        refused[topic.name] = await target.missing(old.merging(new.refused) { $1 }, in: topic.name)
         if new.isInDoubt, refused[topic.name]?.isEmpty == false {
             unconfirmed.insert(topic.name)
             // The retention of this cluster might delete what the topic's own settings keep.
@@ -306,7 +370,7 @@ struct MirroredTopics {
         }
         var left = changed.merging(lost) { $1 }.mapValues { _ in Self.valueInDoubt }
         // The step above neither happens without new values, nor tells of a refused reset.
-        if !new.isInDoubt { left = try await reset(lost, of: topic.name) }
+        if !new.isInDoubt { left = try await target.reset(lost, of: topic.name) }
         var confirmed = needed
         for name in left.merging(refused[topic.name] ?? [:], uniquingKeysWith: { $1 }).keys {
             confirmed[name] = overrides[topic][name]
@@ -329,7 +393,7 @@ struct MirroredTopics {
                     + "its settings here cannot be read"
             )
         }
-        try await keepRecordsUnchanged(in: topic, own: here)
+        try await target.keepRecordsUnchanged(in: topic, own: here)
         await ShorterRetention(topic: topic, ownThere: settings, ownHere: here)
             .warn(from: settingsSource, to: target)
     }
@@ -338,20 +402,26 @@ struct MirroredTopics {
     ///
     /// They seem changed at each look, so they follow the cluster there. Nil if a cluster
     /// does not answer: then nothing may be changed. Only the first settings do not wait for that.
+    /// Nil also if the topic is postponed.
     private mutating func neededOverrides(
         of topic: TopicDescription,
         _ own: [String: String]
-    ) async -> [String: String]? {
+    ) async throws(KafkaClientError) -> [String: String]? {
         let (name, before) = (topic.name, given(to: topic))
         let isFirst = settled[Self.key(of: topic)] == nil
-        let decisive = ShorterRetention.limits + ["cleanup.policy"]
+        let decisive = ShorterRetention.names
         let hasLost = before.keys.contains { own[$0] == nil }
         let isChanged = hasLost || decisive.contains { own[$0] != before[$0] }
         guard isChanged || !overrides[topic].isEmpty else { return [:] }
         guard let there = try? await settingsSource.configs(ofTopic: name),
             let here = try? await target.configs(ofTopic: name),
             let ownHere = try? await target.ownConfigs(ofTopics: [name])[name]
-        else { return isFirst ? before.filter { own[$0.key] == nil } : nil }
+        else {
+            if try await postponeIfCreatedAnew(topic) { return nil }
+            if isFirst { return before.filter { own[$0.key] == nil } }
+            holdSettings(of: name)
+            return nil
+        }
         let released = releaseOverrides(of: topic, changedIn: ownHere)
         let comparison = ShorterRetention(topic: name, ownThere: own, ownHere: ownHere)
         let lost = Set(given(to: topic).keys).subtracting(own.keys)
@@ -362,6 +432,10 @@ struct MirroredTopics {
             here: here,
             isFirst: isFirst
         )
+        let shortened = comparison.shortened(in: here, resetting: lost, overrides: needed)
+        if !shortened.isEmpty, try await postponeIfCreatedAnew(topic, needing: shortened) {
+            return nil
+        }
         for (setting, value) in needed.sorted(by: <) where given(to: topic)[setting] != value {
             let was = ownHere[setting].flatMap { $0 == value ? nil : " (it had \($0))" } ?? ""
             Terminal.say(
@@ -394,63 +468,5 @@ struct MirroredTopics {
             settled[Self.key(of: topic)]?[name] = nil
         }
         return changed.keys.sorted()
-    }
-
-    /// Deals with the settings here by which a copied record would differ from its original.
-    ///
-    /// Such a record is not recognised after a stop either, and is copied again. What a person has
-    /// set for the topic stays: its producers may need it already.
-    private func keepRecordsUnchanged(
-        in topic: String,
-        own: [String: String]
-    ) async throws(KafkaClientError) {
-        for setting in ClusterClient.settingsToSetLater(among: own) {
-            Terminal.say(
-                """
-                martlet mirror: warning: '\(topic)' has \(setting) here, so records may be \
-                changed, refused or copied twice. Reset it until the mirror has ended
-                """
-            )
-        }
-        do throws(KafkaClientError) {
-            for (name, value) in try await target.keepTimes(in: topic, own: own) {
-                Terminal.say(
-                    """
-                    martlet mirror: '\(topic)' gets \(name)=\(value) here, so that records keep \
-                    their times: reset it when the mirror has ended
-                    """
-                )
-            }
-        } catch {
-            guard !error.isPassing else { throw error }
-            Terminal.say(
-                "martlet mirror: warning: records of '\(topic)' may not keep their times: \(error)"
-            )
-        }
-    }
-
-    /// Those of some settings that a topic here lacks, or nil; a person may have set them by hand.
-    private func missing(_ settings: [String: String], in topic: String) async -> [String: String]?
-    {
-        guard !settings.isEmpty else { return nil }
-        let here = (try? await target.configs(ofTopic: topic)) ?? []
-        return settings.filter { name, value in
-            !here.contains { $0.name == name && $0.value == value }
-        }
-    }
-
-    /// Takes back settings that the topic there has no more; gives those that are still set here.
-    private func reset(
-        _ settings: [String: String],
-        of topic: String
-    ) async throws(KafkaClientError) -> [String: String] {
-        let names = settings.keys.sorted()
-        guard !names.isEmpty,
-            let error = try await target.alter(topics: [topic], set: [], reset: names).first?.error
-        else { return [:] }
-        Terminal.say(
-            "martlet mirror: '\(topic)' still has \(names.joined(separator: ", ")) here: \(error)"
-        )
-        return settings
     }
 }

@@ -19,10 +19,14 @@ struct PositionTopic {
     /// The source, since a cluster may have several mirrors.
     private let sourceID: String
 
-    /// Creates the topic if it is missing.
-    init(in client: ClusterClient, sourceID: String) async throws {
+    private init(existingIn client: ClusterClient, sourceID: String) {
         self.client = client
         self.sourceID = sourceID
+    }
+
+    /// Creates the topic if it is missing.
+    init(in client: ClusterClient, sourceID: String) async throws {
+        self.init(existingIn: client, sourceID: sourceID)
         let cluster = try await client.describe(topics: [Self.name])
         guard cluster.topics.first?.error != .topicAuthorizationFailed else {
             throw ToolFailure(
@@ -43,6 +47,16 @@ struct PositionTopic {
         case nil, .refused(.topicAlreadyExists, _): break
         case let error?: throw error
         }
+    }
+
+    /// What mirrors from one source have noted in a cluster; it creates nothing there.
+    static func positions(
+        in client: ClusterClient,
+        from sourceID: String
+    ) async throws -> [PartitionName: CopyPosition] {
+        guard let topic = try await client.describe(topics: [name]).topics.first, topic.error == nil
+        else { return [:] }
+        return try await Self(existingIn: client, sourceID: sourceID).load().positions
     }
 
     /// What earlier starts have noted.

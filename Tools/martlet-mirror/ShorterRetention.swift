@@ -11,6 +11,8 @@ struct ShorterRetention {
 
     static let limits = ["retention.bytes", "retention.ms"]
     private static let compactionLimits = ["delete.retention.ms", "min.compaction.lag.ms"]
+    /// All settings that say which records are deleted.
+    static let names = limits + compactionLimits + ["cleanup.policy"]
 
     /// The settings there, as `name=value`, without which the copy deletes more.
     ///
@@ -85,6 +87,21 @@ struct ShorterRetention {
             if Self.isShorter(copy[one.name], than: one.value) { kept[one.name] = one.value }
         }
         return kept
+    }
+
+    /// The present settings of a copy, as `name=value`, that keep more than its next ones.
+    func shortened(
+        in here: [ConfigDescription],
+        resetting lost: Set<String>,
+        overrides: [String: String]
+    ) -> [String] {
+        var (present, next): ([String: String], [String: String]) = ([:], [:])
+        for one in here {
+            present[one.name] = one.value
+            next[one.name] = lost.contains(one.name) ? one.inherited : one.value
+        }
+        next.merge(ownThere) { $1 }
+        return Self.needed(there: present, here: next.merging(overrides) { $1 })
     }
 
     /// Compares the topic in both clusters, and warns.

@@ -1,0 +1,102 @@
+import KafkaClient
+import KafkaProtocol
+import Model
+import Testing
+import ToolSupport
+
+@testable import MirrorVerb
+
+/// What a mirror refuses because of where the records of a topic have come from.
+@Suite(.timeLimit(.minutes(1))) struct MirrorOriginsTests {
+    private struct Cluster {
+        let broker: FakeBroker
+        let client: ClusterClient
+
+        init(_ number: UInt64) async throws {
+            (broker, client) = try await ClusterClientTests.setUp()
+            await broker.with { state in
+                state.clusterID = "\(number)"
+                state.ordersID = UniqueID(high: number, low: 1)
+                state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+                state.clusterSettings = ["cleanup.policy": "delete", "retention.ms": "7"]
+            }
+        }
+
+        var limit: String? {
+            get async { await broker.with { $0.settings.last?["retention.ms"] } }
+        }
+
+        func set(limit: String) async {
+            await broker.with { $0.settings = [["retention.ms": limit]] }
+        }
+
+        func giveTopicAnotherID() async {
+            await broker.with { $0.ordersID = UniqueID(high: 9, low: 9) }
+        }
+
+        func mirror(to other: Cluster) async throws {
+            var loop = try await MirrorLoop.ofAll(from: client, to: other.client)
+            try await loop.run()
+        }
+    }
+
+    /// Runs `body` when one record of a topic with the limit 30 is copied.
+    private func afterMirror(
+        _ body: (_ there: Cluster, _ here: Cluster) async throws -> Void
+    ) async throws {
+        let (there, here) = try await (Cluster(1), Cluster(2))
+        await there.set(limit: "30")
+        await #expect(throws: Never.self) {
+            try await ClusterClientTests.send(["a"], over: there.client)
+            try await there.mirror(to: here)
+            try await body(there, here)
+        }
+        for cluster in [there, here] {
+            await cluster.client.close()
+            await cluster.broker.stop()
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a topic that is created anew does not shorten its copy`(isHidden: Bool) async throws {
+        try await afterMirror { there, here in
+            await there.giveTopicAnotherID()
+            await there.set(limit: "1")
+            await here.broker.with { $0.hiddenSettings = isHidden ? ["orders"] : [] }
+            for _ in 0..<2 {
+                await #expect(throws: ToolFailure.self) { try await there.mirror(to: here) }
+                #expect(await here.limit == "30")
+            }
+            await here.broker.with { $0.hiddenSettings = [] }
+            for limit in ["30", "1"] {
+                await there.set(limit: limit)
+                try await there.mirror(to: here)
+                #expect(await here.limit == limit)
+            }
+        }
+    }
+
+    @Test func `a running mirror resets nothing for a topic that is created anew`() async throws {
+        try await afterMirror { there, here in
+            let (source, all) = (there.client, TopicChoice([]))
+            let positions = try await PositionTopic.positions(in: here.client, from: "1")
+            var topics = MirroredTopics(from: source, to: here.client, all, replicationFactor: nil)
+            _ = try await topics.look(after: positions)
+            await there.giveTopicAnotherID()
+            await there.broker.with { $0.settings = [[:]] }
+            let found = try await topics.look(after: positions)
+            #expect(found.partitions.isEmpty)
+            #expect(topics.lacking == ["orders"])
+            #expect(await here.limit == "30")
+        }
+    }
+
+    @Test func `a copy is mirrored back only into a new topic`() async throws {
+        try await afterMirror { there, here in
+            await #expect(throws: ToolFailure.self) { try await here.mirror(to: there) }
+            #expect(await there.broker.values("orders") == ["a"])
+            await there.giveTopicAnotherID()
+            try await here.mirror(to: there)
+        }
+    }
+}
