@@ -282,6 +282,26 @@ import Testing
         }
     }
 
+    @Test func `with few files, strangers at many addresses leave room for daemons`() async throws {
+        let caller = try authority.tls(Self.controller)
+        let few: (inout ListenerOptions, inout PeerChecks) -> Void = { options, _ in
+            options.fit(sockets: 192, of: 1_024)
+        }
+        try await with(try authority.tls(Self.broker), change: few) { peers in
+            #expect(await call(peers, caller) == "started 1001")
+            var strangers: [RawPeer] = []
+            for host in 1...96 {
+                strangers.append(try await RawPeer(to: peers.address, from: "127.0.1.\(host)"))
+            }
+            try await eventually("half of the places are free") {
+                strangers.count { $0.channel.isActive } <= 48
+            }
+            #expect(peers.metrics.refusals("too_many_connections") == 48)
+            #expect(await call(peers, caller) == "started 1001")
+            for stranger in strangers { await stranger.close() }
+        }
+    }
+
     /// Lets one stranger connect twice, and all of them five times, and then not for an hour.
     private static func ration(_ options: inout ListenerOptions) {
         options.eachStranger = PeerAddresses.Rate(burst: 2, pause: .hours(1))

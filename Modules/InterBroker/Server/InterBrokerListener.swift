@@ -245,7 +245,7 @@ final class ListenerShared: Sendable {
                     allStrangers: options.allStrangers
                 ),
                 ofDaemons: ConnectionPlaces(countMax: options.handshakesMax),
-                ofStrangers: ConnectionPlaces(countMax: options.handshakesMax)
+                ofStrangers: ConnectionPlaces(countMax: options.strangersMax)
             )
         )
         self.checks = checks
@@ -373,9 +373,9 @@ final class ListenerShared: Sendable {
     /// So strangers cannot take the places of peers, however long they hold up their handshakes,
     /// and however often they connect.
     func begins(_ channel: any Channel) {
-        let limit = options.handshakesMax
         let address = channel.remoteAddress?.ipAddress ?? ""
         let isOfDaemon = isOfDaemon(channel)
+        let limit = isOfDaemon ? options.handshakesMax : options.strangersMax
         let oldest = state.withLock { state in
             isOfDaemon
                 ? state.ofDaemons.add(channel, from: address)

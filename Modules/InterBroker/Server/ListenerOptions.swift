@@ -26,8 +26,13 @@ public struct ListenerOptions: Sendable {
     public var bufferedBytesMax = 256 << 20
     /// How many connections may be on the way to the end of a TLS handshake; 256.
     ///
-    /// The addresses of daemons have so many places, and strangers have as many.
+    /// The addresses of daemons have so many places, and strangers have their own.
     public var handshakesMax = 256
+    /// The places of strangers: as many, but at most half of all connections.
+    ///
+    /// If strangers with one connection each could reach `connectionsMax`, a daemon with two would
+    /// have the most, and would have to give way.
+    var strangersMax: Int { min(handshakesMax, max(1, connectionsMax / 2)) }
     /// How often one stranger's address may connect where TLS is a must; 20 times a second.
     var eachStranger = PeerAddresses.Rate(burst: 64, pause: .milliseconds(50))
     /// The same for all strangers together; 100 times a second.
