@@ -114,17 +114,21 @@ extension ReplicaBalancer {
         return room >= held.count
     }
 
-    /// The broker that gets a replica: in the rack with the fewest others, then the emptiest one.
+    /// The broker that gets a replica: in the rack with the fewest others, then one of the
+    /// partition's fallbacks, then the emptiest one.
     private func target(
         for partition: Int,
         from site: Int,
         _ held: [Int]
     ) throws(MoveObstacle) -> Int {
-        var best: (site: Int, rank: (Int, Int, Int))?
+        let fallbacks = places[partition].partition.fallbacks
+        var best: (site: Int, rank: (Int, Int, Int, Int))?
         for candidate in sites.indices
         where sites[candidate].mayTake && hasRoom(candidate) && !held.contains(candidate) {
             let mates = rackMates(of: candidate, among: held, besides: site)
-            let rank = (mates, sites[candidate].held.count, topicCount(partition, on: candidate))
+            let isFallback = fallbacks.contains(sites[candidate].broker.id)
+            let load = sites[candidate].held.count
+            let rank = (mates, isFallback ? 0 : 1, load, topicCount(partition, on: candidate))
             if let best, best.rank <= rank { continue }
             best = (candidate, rank)
         }
@@ -268,20 +272,25 @@ extension ClusterMetadata {
         }
         let going = brokers.filter(\.isLeaving).map(\.id)
         let partitions = topics.flatMap { topic in
-            topic.partitions.map { info in
+            topic.partitions.map { info -> ReplicaBalancer.Partition in
                 let isStranded = needsOtherTarget(info, without: going)
                 // A move that is planned now and ordered later would take new copies away again.
                 // A partition on a broker that leaves gets none.
                 let isGrowing =
                     awaitsCopies(info, of: topic)
                     && !info.replicas.contains { $0.broker == leaving }
-                return ReplicaBalancer.Partition(
+                var partition = ReplicaBalancer.Partition(
                     group: info.group,
                     topic: topic.topicID,
                     brokers: info.desired.map(\.broker),
                     isMoving: isGrowing || (info.reassignment != nil && !isStranded),
                     hasQuorum: isStranded ? info.canHaveLeader { isAt($0) } : nil
                 )
+                if isStranded, mayHaveLostMajority(info) {
+                    // Without a leader, a new copy could neither be filled nor leave its broker.
+                    partition.fallbacks = info.presumedVoters.filter { isAt($0) }.map(\.broker)
+                }
+                return partition
             }
         }
         return ReplicaBalancer(brokers, partitions, replicasMax: replicasMax)

@@ -107,7 +107,18 @@ extension ClusterMetadata {
             let replacesOnlyCopy = info.brokers.count == 1 && !info.adding.isEmpty
             return !replacesOnlyCopy && info.adding.allSatisfy { isAt($0) && !isLeaving($0.broker) }
                 && info.canHaveLeader { isAt($0) } && hasTargetMajority(info)
+                && !mayHaveLostMajority(info)
         }
+    }
+
+    /// Whether a voter is away during a move to fewer copies, or after its cancellation.
+    ///
+    /// Other voters may have left the group just before. It has no leader then, so nobody tells the
+    /// controllers. They never begin such moves themselves, so their limit on moves still holds.
+    func mayHaveLostMajority(_ info: PartitionInfo) -> Bool {
+        let voters = info.presumedVoters
+        return (info.desired.count < voters.count || info.adding.isEmpty)
+            && !voters.allSatisfy { isAt($0) }
     }
 
     /// Whether a majority of the brokers in a move's target is online; until then it cannot end.

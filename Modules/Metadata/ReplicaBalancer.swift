@@ -44,6 +44,8 @@ public struct ReplicaBalancer: Sendable {
         public var isMoving: Bool
         /// Whether a majority of its voters is online; nil if the voters are on `brokers`.
         public var hasQuorum: Bool?
+        /// Brokers that still have a copy, and come before emptier ones if a place is needed.
+        var fallbacks: [BrokerID] = []
 
         /// Describes a partition.
         public init(

@@ -305,6 +305,23 @@ private struct DrawnCluster {
         #expect(next.count == (canEnd ? 0 : target.count) && !next.contains(4))
     }
 
+    @Test func `a move to fewer copies that loses a voter holds up no other broker`() throws {
+        var cluster = Cluster.withBrokers(4)
+        try cluster.createTopic("t", 1, [[1, 2, 3], [1, 2, 3]])
+        let group = cluster.metadata.topics[0].partitions[0].group
+        cluster.apply(.reassignPartition(PartitionReassignment(group: group, brokers: [2, 3])))
+        #expect(cluster.metadata.advancingReassignmentCount == 1)
+        try cluster.lose(3)
+        cluster.apply(.decommissionBroker(3))
+        var balancer = cluster.metadata.balancer()
+        let next: [BrokerID] = balancer.evacuate().moves.first?.brokers ?? []
+        #expect(next == [2, 1], "broker 4 is emptier, but has no copy")
+        for target in [[2, 1], [2, 4], nil] as [[BrokerID]?] {
+            cluster.apply(.reassignPartition(PartitionReassignment(group: group, brokers: target)))
+            #expect(cluster.metadata.advancingReassignmentCount == 0)
+        }
+    }
+
     private func run(of id: BrokerID, in cluster: Cluster) throws -> BrokerRun {
         guard let broker = cluster.metadata.broker(id) else { throw Missing() }
         return BrokerRun(broker: id, registrationEpoch: broker.registrationEpoch)
