@@ -162,6 +162,8 @@ struct Reassign: ToolCommand {
         var said: [PartitionName: String] = [:]
         var failures: [(partition: PartitionName, failure: ToolFailure)] = []
         let topics = Array(Set(moves.map(\.partition.topic)))
+        var ids: [String: UniqueID] = [:]
+        var unled: Set<PartitionName> = []
         var look = 0
         while !moves.isEmpty {
             look += 1
@@ -172,11 +174,11 @@ struct Reassign: ToolCommand {
                 ? try await client.survey() : try await client.describe(topics: topics)
             let ongoing = try await client.reassignmentsByName()
             let described = cluster.partitionsByName
-            let deleted = Set(cluster.topics.filter(\.isUnknown).map(\.name))
+            let deleted = deletedTopics(in: cluster, ids: &ids)
             var left: [ReassignmentWatch] = []
             for var move in moves {
                 let name = move.partition
-                guard let found = described[name] else {
+                guard let found = described[name], !deleted.contains(name.topic) else {
                     // A broker that cannot tell yet says something else.
                     if deleted.contains(name.topic) {
                         failures.append((name, ToolFailure(.refused, "\(name) was deleted")))
@@ -185,23 +187,40 @@ struct Reassign: ToolCommand {
                     }
                     continue
                 }
+                // Between surveys, a broker calls copies in sync even if nobody leads them.
+                if isSurveyed { unled.remove(name) }
+                if isSurveyed, found.leader < 0 { unled.insert(name) }
+                let inSync = found.leader < 0 || unled.contains(name) ? [] : found.inSync
                 switch move.look(ongoing[name], found, isSurveyed: isSurveyed) {
                 case .ongoing(let state):
-                    let now = progress(state, inSync: found.inSync) + absence(state, cluster)
+                    let now = progress(state, inSync: inSync) + absence(state, cluster)
                     if now != said[name] { print(now) }
                     said[name] = now
                     left.append(move)
                 case .unclear: left.append(move)
                 case .finished: print("\(name) is on brokers \(Words.list(found.replicas))")
                 case .overruled: failures.append((name, overruled(name, found)))
-                case .leaderless(let state):
-                    failures.append((name, leaderless(move, state)))
+                case .leaderless:
+                    failures.append((name, leaderless(move, away: found.offline)))
                 }
             }
             moves = left
             if !moves.isEmpty { try await Task.sleep(for: .milliseconds(200)) }
         }
         return failures
+    }
+
+    /// The topics that are gone, even if new ones have their names by now.
+    ///
+    /// - Parameter ids: what each name stood for when it was first seen.
+    private static func deletedTopics(
+        in cluster: ClusterDescription,
+        ids: inout [String: UniqueID]
+    ) -> Set<String> {
+        for topic in cluster.topics where ids[topic.name] == nil && topic.id != .zero {
+            ids[topic.name] = topic.id
+        }
+        return Set(cluster.topics.filter { $0.isUnknown || $0.replaces(ids[$0.name]) }.map(\.name))
     }
 
     /// Every so many looks, all brokers are asked who leads; 3 s.
@@ -218,19 +237,18 @@ struct Reassign: ToolCommand {
         )
     }
 
-    private static func leaderless(
-        _ move: ReassignmentWatch,
-        _ state: ReassignmentDescription
-    ) -> ToolFailure {
+    private static func leaderless(_ move: ReassignmentWatch, away: [Int32]) -> ToolFailure {
         let name = move.partition
         let order = move.brokers == nil ? "cancellation" : "move"
-        let holding = state.replicas.filter { !state.adding.contains($0) }
+        // The list of moves does not tell which copies were filled, or have a vote.
+        let first =
+            away.isEmpty ? "See martlet cluster doctor" : "Bring back broker \(Words.list(away))"
         return ToolFailure(
             .refused,
             "\(name) has no leader, so nothing moves; the \(order) is kept until it has one",
             advice: """
-                Start the brokers with its copies: \(Words.list(holding)). If most are lost for \
-                ever: \(move.brokers == nil ? "" : "--cancel, then ")\
+                \(first). If most copies are lost for ever: \
+                \(move.brokers == nil ? "" : "--cancel, then ")\
                 martlet topic recover \(ShellWord.topic("\(name.topic)/\(name.partition)"))
                 """
         )
