@@ -69,6 +69,7 @@ struct Reassign: ToolCommand {
             guard !moves.isEmpty else { return print("nothing is under way") }
             // Else their copies could not be counted, and their moves would never be seen to end.
             try await client.requireVisible(topics: places.map(\.topic))
+            if let target { await warnOfAcksAll(with: target.count, client) }
             if let target, !yes { try await ask(moves.map(\.partition), target.count, client) }
             var begun: [ReassignmentWatch] = []
             var firstError: (any Error)?
@@ -90,6 +91,20 @@ struct Reassign: ToolCommand {
                 for move in begun { print("\(move.partition): the order is given") }
             }
             if let firstError { throw firstError }
+        }
+    }
+
+    /// Names the topics that ask for more copies than they would have: the cluster allows that.
+    private func warnOfAcksAll(with copies: Int, _ client: ClusterClient) async {
+        let names = Set(places.map(\.topic)).sorted()
+        let values = try? await client.values(of: minInsyncReplicas, ofTopics: names)
+        let topics = (try? await client.describe(topics: names).topics) ?? []
+        for topic in topics {
+            let least = values?[topic.name].flatMap { Int($0) }
+            if let remark = topic.refusalOfAcksAll(copiesMin: least, copies: copies) {
+                let what = "after the move, '\(topic.name)' is not writable \(remark)"
+                Terminal.say("martlet cluster: warning: \(what)")
+            }
         }
     }
 

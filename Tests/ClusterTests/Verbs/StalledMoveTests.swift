@@ -14,6 +14,9 @@ extension ClusterTests {
                     try await cluster.succeed("topic", create)
                     try await cluster.succeed("cluster", "reassign \(topic) --to \(brokers)")
                 }
+                try await cluster.succeed("topic", "create c --config min.insync.replicas=2")
+                let run = try await cluster.attempt("cluster", "reassign c --to 1 --yes")
+                #expect(run.errors.contains("'c' is not writable with acks=all"), "\(run.report)")
                 cluster.broker(3).send(SIGKILL)
                 try await cancelWithoutLeader(cluster)
                 try await replaceTopic(cluster)
