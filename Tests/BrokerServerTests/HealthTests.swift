@@ -329,6 +329,17 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the trouble of a renewed certificate ends at the next look`() async throws {
+        let broker = try await TestBroker.start()
+        let health = try await broker.reference.run { broker in
+            broker.shard.shared.limits.troubles.note(.certificates(["server"]))
+            broker.shard.lookForTroubles()
+            return broker.lookAtPartitions()
+        }
+        #expect(health.remarks.isEmpty)
+        try await broker.stop()
+    }
+
     @Test func `reads hang from the tenth look on, until all of them have returned`() {
         var watch = HangWatch()
         let reads = DiskWorkUnderWay(threads: 2)

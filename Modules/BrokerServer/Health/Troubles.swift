@@ -311,7 +311,9 @@ extension Shard {
         }
         guard others.number == 0 else { return }
         let expired = options.certificates().filter { $0.isOwnAndExpired(at: unixMilliseconds) }
-        if !expired.isEmpty { troubles.note(.certificates(expired.map(\.purpose))) }
+        // Whoever has just renewed them must not be told for a minute to do it again.
+        guard !expired.isEmpty else { return troubles.end(.certificate) }
+        troubles.note(.certificates(expired.map(\.purpose)))
     }
 }
 
