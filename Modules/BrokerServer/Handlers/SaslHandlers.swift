@@ -234,6 +234,7 @@ private struct LoginAttempt {
         let session = [lifetime, longest > .zero ? longest : nil].compactMap(\.self).min()
         login.succeed(user: isKnownHere ? user : nil, until: session.map { .now() + $0 })
         connection.principal = principal
+        broker.clients.forgetStranger(connection)
         broker.metrics.login(mechanism, .ok)
         answer(message, lifetime: session.map { max(1, $0.nanoseconds / 1_000_000) } ?? 0)
     }

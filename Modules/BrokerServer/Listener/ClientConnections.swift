@@ -22,6 +22,8 @@ final class ClientConnections {
     private let metrics: BrokerMetrics
     private let logger: Logger
     private(set) var connections: [ObjectIdentifier: KafkaConnection] = [:]
+    /// Those that still have to log in, or to show a certificate.
+    private var strangers: Set<ObjectIdentifier> = []
     private let limits: SharedLimits
     /// Gives TLS handshakes their turns.
     private let handshakes: TLSHandshakeQueue
@@ -62,8 +64,10 @@ final class ClientConnections {
         let peer = channel.remoteAddress?.ipAddress ?? "unknown"
         let descriptor = try channel.descriptor
         let overQuota = broker.quotas.refusal(ofConnectionFrom: peer)
+        let isStranger = listener.tls == .mutual || !listener.mechanisms.isEmpty
         let refusal = limits.connections.withLock { limits in
-            let refusal = overQuota ?? limits.admit(peer, descriptor: descriptor)
+            let refusal =
+                overQuota ?? limits.admit(peer, descriptor: descriptor, isStranger: isStranger)
             if let refusal { limits.log(refusal, of: peer, logger) }
             return refusal
         }
@@ -78,6 +82,7 @@ final class ClientConnections {
             limits: options
         )
         connections[ObjectIdentifier(connection)] = connection
+        if isStranger { strangers.insert(ObjectIdentifier(connection)) }
         do {
             let pipeline = channel.pipeline.syncOperations
             try listener.addTLS(to: pipeline, queue: handshakes)
@@ -88,10 +93,17 @@ final class ClientConnections {
         }
     }
 
+    /// Counts a connection as a stranger's no more.
+    func forgetStranger(_ connection: KafkaConnection) {
+        guard strangers.remove(ObjectIdentifier(connection)) != nil else { return }
+        limits.connections.withLock { $0.forgetStranger(from: connection.peer) }
+    }
+
     /// Forgets a connection that is closed.
     func closed(_ connection: KafkaConnection) {
         guard connections.removeValue(forKey: ObjectIdentifier(connection)) != nil else { return }
         memory.forget(connection)
+        forgetStranger(connection)
         connection.broker.shard.shares.sessions[ObjectIdentifier(connection)] = nil
         limits.connections.withLock { $0.leave(connection.peer) }
         // The client has heard that its token is refused, and has left without taking note.

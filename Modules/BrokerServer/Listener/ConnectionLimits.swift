@@ -12,6 +12,8 @@ struct ConnectionLimits {
         case total(limit: Int)
         /// The address has its whole number of connections.
         case perAddress(limit: Int)
+        /// Few places are left, and the address has so many connections that have not logged in.
+        case strangers(count: Int)
         /// What is left of the process's file descriptors is not for clients.
         case descriptors(limit: Int, kept: Int)
         /// The address makes more connections than its quota allows.
@@ -21,7 +23,7 @@ struct ConnectionLimits {
         var hitsEverybody: Bool {
             switch self {
             case .total, .descriptors: true
-            case .perAddress, .tooOften: false
+            case .perAddress, .strangers, .tooOften: false
             }
         }
 
@@ -30,6 +32,11 @@ struct ConnectionLimits {
             case .total(let limit): "\(limit) clients are connected, which is the limit"
             case .perAddress(let limit):
                 "\(limit) connections from its address are open, which is the limit"
+            case .strangers(let count):
+                """
+                three quarters of the places for clients are taken, and at least \(count) \
+                connections from its address have not logged in yet
+                """
             case .descriptors(let limit, let kept):
                 """
                 the process may have \(limit) files open (LimitNOFILE= of the unit), of which \
@@ -49,6 +56,12 @@ struct ConnectionLimits {
     private let fittingMax: Int
     private(set) var total = 0
     private var byAddress: [String: Int] = [:]
+    /// Those of them that still have to show who they are, by a login or a certificate.
+    private var strangersByAddress: [String: Int] = [:]
+    /// An address with so many of these gets no more from the last quarter of the places.
+    ///
+    /// Without this, a few addresses with silent connections could keep all new clients out.
+    static let strangersMax = 8
     private var lines = LineBudget<Refusal>()
 
     init(totalMax: Int, perAddressMax: Int, descriptorLimit: Int = .max, socketsMax: Int = .max) {
@@ -67,9 +80,15 @@ struct ConnectionLimits {
 
     /// Counts a connection, or says why it is refused.
     ///
-    /// - Parameter descriptor: the connection's own. The kernel gives the lowest that is free, so
-    ///   its number says how many are in use at least.
-    mutating func admit(_ address: String, descriptor: Int = 0) -> Refusal? {
+    /// - Parameters:
+    ///   - descriptor: the connection's own. The kernel gives the lowest that is free, so its
+    ///     number says how many are in use at least.
+    ///   - isStranger: whether it has to show who it is; then `forgetStranger` is called, too.
+    mutating func admit(
+        _ address: String,
+        descriptor: Int = 0,
+        isStranger: Bool = false
+    ) -> Refusal? {
         guard total < totalMax else { return .total(limit: totalMax) }
         let count = byAddress[address, default: 0]
         guard count < perAddressMax else { return .perAddress(limit: perAddressMax) }
@@ -78,6 +97,14 @@ struct ConnectionLimits {
         }
         guard descriptor < descriptorLimit - descriptorsKept else {
             return .descriptors(limit: descriptorLimit, kept: descriptorsKept)
+        }
+        if isStranger {
+            let places = min(totalMax, fittingMax)
+            let strangers = strangersByAddress[address, default: 0]
+            guard total < places - places / 4 || strangers < Self.strangersMax else {
+                return .strangers(count: Self.strangersMax)
+            }
+            strangersByAddress[address] = strangers + 1
         }
         total += 1
         byAddress[address] = count + 1
@@ -88,6 +115,12 @@ struct ConnectionLimits {
     mutating func log(_ refusal: Refusal, of peer: String, _ logger: Logger) {
         guard let unlogged = lines.take(refusal) else { return }
         BrokerLogLines.connectionRefused(peer, refusal, unlogged, logger)
+    }
+
+    /// Counts one stranger less: it has shown who it is, or has left.
+    mutating func forgetStranger(from address: String) {
+        let count = strangersByAddress[address, default: 0]
+        strangersByAddress[address] = count > 1 ? count - 1 : nil
     }
 
     /// Gives back what `admit` counted.

@@ -10,6 +10,7 @@ extension KafkaConnection {
                 return close(.unknownCertificate(certificate.subject))
             }
             self.principal = principal
+            broker.clients.forgetStranger(self)
         }
         context.fireUserInboundEventTriggered(event)
     }

@@ -76,6 +76,17 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `strangers from a few addresses leave places for others`() {
+        var limits = ConnectionLimits(totalMax: 10_000, perAddressMax: 2_000)
+        for address in 0..<100 {
+            while limits.admit("\(address)", isStranger: true) == nil {}
+        }
+        #expect(limits.admit("admin", isStranger: true) == nil)
+        #expect(limits.admit("99", isStranger: true) == .strangers(count: 8))
+        limits.forgetStranger(from: "99")
+        #expect(limits.admit("99", isStranger: true) == nil)
+    }
+
     @Test func `connections are limited in total and for each address`() {
         var limits = ConnectionLimits(totalMax: 3, perAddressMax: 2)
         #expect(limits.admit("a") == nil)
