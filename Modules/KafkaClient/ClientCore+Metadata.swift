@@ -31,6 +31,7 @@ extension ClientCore {
     private func learn(_ response: MetadataResponse) -> ClusterDescription {
         let cluster = ClusterDescription(response)
         if !cluster.brokers.isEmpty {
+            clusterID = clusterID ?? cluster.clusterID
             brokers = [:]
             for broker in cluster.brokers { brokers[broker.id] = broker.address }
             controllerID = cluster.controllerID

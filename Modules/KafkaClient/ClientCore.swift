@@ -32,6 +32,10 @@ final class ClientCore {
     /// Why nobody has taken a connection so far; nil once somebody has.
     private(set) var silence: KafkaClientError?
 
+    /// The cluster that the first metadata named.
+    var clusterID: String?
+    /// The ids of other clusters, by the addresses at which they have answered.
+    var otherClusters: [Address: String] = [:]
     /// The brokers that the last metadata named.
     var brokers: [Int32: Address] = [:]
     /// The broker that takes administrative requests, or -1.
@@ -80,7 +84,7 @@ final class ClientCore {
             ) { [self] in
                 silence = nil
             } completion: { [self] result in
-                opened(address, result)
+                checkCluster(of: result) { self.opened(address, $0) }
             }
         }
     }

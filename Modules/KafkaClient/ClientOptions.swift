@@ -19,6 +19,10 @@ public struct ClientOptions: Sendable {
     public var tls: ClientTLS?
     /// Who the client is; nil if it does not say.
     public var login: ClientLogin?
+    /// Whether brokers count as unreachable that are not of the cluster of the first metadata.
+    ///
+    /// It costs one request for each connection. A daemon leaves it off, to outlive its cluster.
+    public var staysInOneCluster = false
     /// The largest answer that is taken; 128 MiB.
     public var answerBytesMax = 128 << 20
     /// The clock by which a producer's records and the reading of ranges are given up.

@@ -2,28 +2,12 @@ import KafkaProtocol
 public import Model
 import NIOCore
 
-/// What answers at the address of a broker that seems to be away.
+/// What shows that a broker runs, though it seems to be away.
 public enum SignOfLife: Equatable, Sendable {
     /// It answers here, and hears no controller leader.
     case cutOff
     /// It takes the connection, but TLS with it fails.
     case failingTLS(reason: String)
-    /// A broker of another cluster answers in its place.
-    case otherCluster(id: String)
-
-    /// Judges the answer of a broker; nil if nothing is wrong with it.
-    ///
-    /// - Parameter clusterID: that of the cluster that misses the broker; nil if it is not known.
-    init?(_ answer: DescribeClusterResponse, missedBy clusterID: String?) {
-        // A broker with an empty data directory names no cluster until it hears a controller.
-        if let clusterID, !answer.clusterId.isEmpty, answer.clusterId != clusterID {
-            self = .otherCluster(id: answer.clusterId)
-        } else if answer.lacksControllers {
-            self = .cutOff
-        } else {
-            return nil
-        }
-    }
 }
 
 /// What one broker says of the cluster.
@@ -247,16 +231,11 @@ extension ClusterClient {
     }
 
     /// Tries the addresses of brokers that seem to be away; a survey may not have asked them.
-    ///
-    /// - Parameter clusterID: that of the cluster that misses them; nil compares no clusters.
-    public func signsOfLife(
-        of brokers: [Int32: Address],
-        missedBy clusterID: String?
-    ) async -> [Int32: SignOfLife] {
+    public func signsOfLife(of brokers: [Int32: Address]) async -> [Int32: SignOfLife] {
         await withTaskGroup(of: (Int32, SignOfLife?).self) { group in
             for (id, address) in brokers {
                 group.addTask {
-                    let sign = await self.signOfLife(at: address, missedBy: clusterID)
+                    let sign = await self.signOfLife(at: address)
                     return (id, sign)
                 }
             }
@@ -264,11 +243,9 @@ extension ClusterClient {
         }
     }
 
-    private func signOfLife(at address: Address, missedBy clusterID: String?) async -> SignOfLife? {
+    private func signOfLife(at address: Address) async -> SignOfLife? {
         do {
-            let request = DescribeClusterRequest()
-            let answer: DescribeClusterResponse = try await ask(address, .describeCluster, request)
-            return SignOfLife(answer, missedBy: clusterID)
+            return try await condition(of: address).lacksControllers ? .cutOff : nil
         } catch {
             guard options.tls != nil, case .encryption(_, let reason) = error else { return nil }
             return .failingTLS(reason: reason)

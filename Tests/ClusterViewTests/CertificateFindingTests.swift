@@ -15,12 +15,6 @@ import Testing
         #expect(back == ["1 away", "Broker 2 runs, but counts as away."])
     }
 
-    @Test func `another cluster at a broker's address comes first, and the broker is away`() {
-        let away = [Finding(what: "away", advice: "", problem: .brokerAway(2))]
-        let said = Finding.correcting(away, by: [2: .otherCluster(id: "d")]).map(\.what)
-        #expect(said == ["Another cluster, d, answers at the address of broker 2.", "away"])
-    }
-
     @Test func `a certificate that ends with its authority needs a new authority`() {
         var daemon = DaemonCertificates(isController: true, id: 1)
         daemon.certificates = ["peer", "peer_ca"].map {

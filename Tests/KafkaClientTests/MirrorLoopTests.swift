@@ -108,48 +108,6 @@ extension MirrorLoop {
         for broker in [there, here] { await broker.stop() }
     }
 
-    @Test(arguments: [("fake", "fake"), ("third", "fake"), ("other", "other")])
-    func `a mirror ends if an address leads elsewhere`(idThere: String, idHere: String) async throws
-    {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        try await ClusterClientTests.send(["a"], over: source)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
-        }
-        var loop = try await MirrorLoop.ofAll(from: source, to: target)
-        await there.with { $0.clusterID = idThere }
-        await here.with { $0.clusterID = idHere }
-        let error = await #expect(throws: KafkaClientError.self) { try await loop.run() }
-        #expect(error?.isPassing == false)
-        #expect(await here.values("orders").isEmpty)
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
-    }
-
-    @Test func `settings are compared over the client that does not fetch`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (beside, second) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
-        }
-        let all = TopicChoice([])
-        var loop = try await MirrorLoop(
-            from: source,
-            to: target,
-            topics: MirroredTopics(from: source, to: target, all, replicationFactor: nil),
-            groupSource: second,
-            endsWhenCopied: true
-        )
-        try await loop.run()
-        #expect(await beside.with { $0.requests[.describeConfigs] } != nil)
-        for client in [source, second, target] { await client.close() }
-        for broker in [there, beside, here] { await broker.stop() }
-    }
-
     @Test func `a mirror warns of records that come between its own`() async throws {
         try await withMirror { there, here, lines in
             #expect(lines.count("warning") == 0)

@@ -1,4 +1,3 @@
-import KafkaProtocol
 import Model
 import Testing
 
@@ -139,18 +138,6 @@ import Testing
         #expect(cluster.clusterID == "c")
         #expect(cluster.topics[0].partitions[0].leader == 2)
         #expect(cluster.brokers[0].condition?.troubles.count == 1)
-    }
-
-    @Test(arguments: [false, true])
-    func `a broker of another cluster is not taken for one that is cut off`(isAlone: Bool) {
-        var answer = DescribeClusterResponse()
-        answer.lacksControllers = isAlone
-        let usual: SignOfLife? = isAlone ? .cutOff : nil
-        #expect(SignOfLife(answer, missedBy: "c") == usual)
-        answer.clusterId = "d"
-        #expect(SignOfLife(answer, missedBy: "c") == .otherCluster(id: "d"))
-        #expect(SignOfLife(answer, missedBy: "d") == usual)
-        #expect(SignOfLife(answer, missedBy: nil) == usual)
     }
 
     @Test func `of two that say they lead the newer one does`() throws {

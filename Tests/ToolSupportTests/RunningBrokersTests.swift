@@ -11,10 +11,4 @@ import Testing
         #expect(failure.message.contains(words))
         #expect(ToolFailure(running: [:]) == nil)
     }
-
-    @Test func `a broker whose address another cluster has taken may be given up`() throws {
-        #expect(ToolFailure(running: [2: .otherCluster(id: "d")]) == nil)
-        let failure = try #require(ToolFailure(running: [2: .otherCluster(id: "d"), 3: .cutOff]))
-        #expect(failure.message.hasPrefix("broker 3 "))
-    }
 }

@@ -131,6 +131,7 @@ public struct ClusterOptions: ParsableArguments {
         Terminal.printLineByLine()
         var options = ClientOptions()
         options.clientID = clientID
+        options.staysInOneCluster = true
         options.deadline = .nanoseconds(Int64(timeout * 1e9))
         options.connectTimeout = min(options.connectTimeout, options.deadline)
         options.requestTimeout = min(options.requestTimeout, options.deadline)

@@ -5,24 +5,22 @@ extension ClusterClient {
     ///
     /// The controllers cannot tell a broker that is cut off from one that is lost.
     public func requireNoSignOfLife(of brokers: Set<Int32>) async throws(ToolFailure) {
+        // The client learns which cluster is its own: another one may be at these addresses.
+        _ = try? await describe(topics: [])
         let addresses = await brokerAddresses().filter { brokers.contains($0.key) }
-        let signs = await signsOfLife(of: addresses, missedBy: try? describe(topics: []).clusterID)
-        if let failure = ToolFailure(running: signs) { throw failure }
+        if let failure = ToolFailure(running: await signsOfLife(of: addresses)) { throw failure }
     }
 }
 
 extension ToolFailure {
     /// Names the first broker that runs; nil if none does.
     init?(running signs: [Int32: SignOfLife]) {
-        let states: [Int32: String] = signs.compactMapValues { sign in
+        guard let (broker, sign) = signs.min(by: { $0.key < $1.key }) else { return nil }
+        let state =
             switch sign {
             case .cutOff: "runs, but is cut off from the controllers"
             case .failingTLS(let reason): "is reached, but TLS with it fails: \(reason)"
-            // It has no records of this cluster.
-            case .otherCluster: nil
             }
-        }
-        guard let (broker, state) = states.min(by: { $0.key < $1.key }) else { return nil }
         self.init(
             .refused,
             "broker \(broker) \(state); nothing was changed",

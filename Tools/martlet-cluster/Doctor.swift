@@ -44,7 +44,8 @@ struct Doctor: ToolCommand {
     }
 
     func perform() async throws {
-        let (report, found) = try await cluster.withClient("martlet-cluster") { client in
+        let given = try cluster.addresses()
+        let (report, found, others) = try await cluster.withClient("martlet-cluster") { client in
             var report = try await ClusterReport.read(client)
             let ofGroups = await Self.groupsAhead(report, client)
             let ending = await Self.endingCertificates(report, client)
@@ -56,11 +57,13 @@ struct Doctor: ToolCommand {
             report.unknownLeaders = unknown
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
-            let signs = await client.signsOfLife(of: addresses, missedBy: report.cluster.clusterID)
+            let signs = await client.signsOfLife(of: addresses)
+            let tried = Set(report.addresses.values)
+            let others = await client.otherClusters(trying: given.filter { !tried.contains($0) })
             let isLed = (try? report.controllers.get()) != nil
-            return (report, Finding.correcting(all, by: signs, isLed: isLed))
+            return (report, Finding.correcting(all, by: signs, isLed: isLed), others)
         }
-        var findings = found
+        var findings = Finding.otherClusters(others, than: report.cluster.clusterID) + found
         if findings.contains(where: { $0.problem != nil }) {
             let history = ProblemHistory(entries(), cluster: report.cluster.clusterID)
             for place in findings.indices {
@@ -75,7 +78,7 @@ struct Doctor: ToolCommand {
             show(report, findings)
         }
         let health = report.health
-        guard !health.isWell else { return }
+        guard !health.isWell || !others.isEmpty else { return }
         throw ExitCode((health.isServing ? ToolStatus.refused : .down).rawValue)
     }
 

@@ -82,7 +82,6 @@ struct MirrorLoop {
         noted = positions
         self.topics.overrides = earlier.overrides
         self.topics.settingsSource = groupSource ?? source
-        self.topics.sourceID = there.clusterID
     }
 
     /// Copies until everything is copied, or for ever.

@@ -24,8 +24,6 @@ struct MirroredTopics {
     /// Asks there about single topics: over `source`, each question waits for a fetch.
     var settingsSource: ClusterClient
     private let target: ClusterClient
-    /// The id of the cluster there when the mirror began; the positions are noted under it.
-    var sourceID: String?
     private let choice: TopicChoice
     private let replicationFactor: Int16?
     /// The settings there that were dealt with, by the name and the id of the topic here.
@@ -110,10 +108,6 @@ struct MirroredTopics {
             return Found()
         }
         let cluster = try await target.describe(topics: names)
-        if let sourceID, cluster.clusterID == sourceID {
-            let reason = "--bootstrap now leads to the cluster that is copied"
-            throw .refused(.inconsistentClusterID, message: reason)
-        }
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var new: [String] = []
         await postponeCopies(among: there, of: here, clusterID: cluster.clusterID)
@@ -185,11 +179,6 @@ struct MirroredTopics {
         topics: [TopicDescription], settings: [String: [String: String]]
     ) {
         let cluster = try await source.describe(topics: nil)
-        // After a failover the address may lead here: each copied record would be copied again.
-        if let sourceID, let id = cluster.clusterID, id != sourceID {
-            let reason = "--from leads to another cluster than when the mirror began"
-            throw .refused(.inconsistentClusterID, message: reason)
-        }
         let chosen = cluster.topics.filter { choice.contains($0.name) && !$0.isInternal }
         refused = refused.filter { name, _ in chosen.contains { $0.name == name } }
         uncompared.formIntersection(chosen.map(\.name))

@@ -102,7 +102,10 @@ public final class BrokerStateFile: ControllerEpochStore {
                 the controllers tell it what stood there
                 """
             case .otherBroker(let id, let path):
-                "\(path) says that this directory belongs to broker \(id)"
+                """
+                \(path) says that this directory belongs to broker \(id): correct broker_id, or \
+                give this broker an empty directory if it is a new one
+                """
             }
         }
     }

@@ -31,7 +31,7 @@ public struct Finding: Encodable, Equatable, Sendable {
 
     /// Says which brokers only seem to be away, so that nobody gives their data up.
     ///
-    /// Failures of TLS and other clusters come first: they may be the cause of all other findings.
+    /// Failures of TLS come first: they may be the cause of all other findings.
     ///
     /// - Parameter isLed: whether a controller leads. If not, nobody notes that a broker is back.
     public static func correcting(
@@ -65,16 +65,6 @@ public struct Finding: Encodable, Equatable, Sendable {
                     without a leader: do not recover them, and do not replace it.
                     """
                 rest.remove(at: place)
-                first.append(Finding(what: what, advice: advice))
-            case .otherCluster(let id):
-                // The finding that the broker is away stays: it is true.
-                let what = "Another cluster, \(id), answers at the address of broker \(broker)."
-                let advice = """
-                    Clients that ask there first write to that cluster. If the machine was \
-                    installed anew, stop its daemons and their socket units, and move their data \
-                    directories away. Keep these: what clients wrote there is nowhere else. Name \
-                    all controllers in the settings there, then go on as after a lost disk.
-                    """
                 first.append(Finding(what: what, advice: advice))
             }
         }

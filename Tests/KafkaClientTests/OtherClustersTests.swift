@@ -1,0 +1,26 @@
+import Model
+import Testing
+
+@testable import KafkaClient
+
+@Suite(.timeLimit(.minutes(1))) struct OtherClustersTests {
+    @Test(arguments: ["fake", "second"])
+    func `a change goes only to the cluster that was met first`(id: String) async throws {
+        let (named, given) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
+        for broker in [named, given] { await broker.create("orders") }
+        await named.with { $0.clusterID = id }
+        // The lowest number takes the changes.
+        await given.with { $0.clusterBrokers[0] = named.address }
+        var options = ClientOptions()
+        options.staysInOneCluster = true
+        let client = ClusterClient(bootstrap: [given.address], options: options)
+        _ = try await client.describe(topics: [])
+        let others = await client.otherClusters(trying: [named.address, given.address])
+        #expect(others == (id == "second" ? [named.address: id] : [:]))
+        #expect(try await client.delete(topics: ["orders"]).map(\.error) == [nil])
+        let isKept = await named.with { $0.topics["orders"] != nil }
+        #expect(isKept == (id == "second"))
+        await client.close()
+        for broker in [named, given] { await broker.stop() }
+    }
+}
