@@ -57,9 +57,13 @@ import ToolSupport
         }
     }
 
-    @Test(arguments: [false, true])
-    func `a topic that is created anew does not shorten its copy`(isHidden: Bool) async throws {
+    @Test(arguments: [false, true], ["1", "built anew"])
+    func `a topic that is created anew does not shorten its copy`(
+        isHidden: Bool,
+        clusterID: String
+    ) async throws {
         try await afterMirror { there, here in
+            await there.broker.with { $0.clusterID = clusterID }
             await there.giveTopicAnotherID()
             await there.set(limit: "1")
             await here.broker.with { $0.hiddenSettings = isHidden ? ["orders"] : [] }

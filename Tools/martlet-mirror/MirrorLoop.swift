@@ -81,6 +81,7 @@ struct MirrorLoop {
         positions = earlier.positions
         noted = positions
         self.topics.overrides = earlier.overrides
+        self.topics.otherPositions = earlier.others
         self.topics.settingsSource = groupSource ?? source
     }
 

@@ -30,6 +30,8 @@ struct MirroredTopics {
     private var settled: [String: [String: String]] = [:]
     /// The settings here that differ from those there, so that records stay.
     var overrides = Overrides()
+    /// What mirrors from other clusters have noted; the source may be one that was built anew.
+    var otherPositions: [CopyPosition] = []
     /// Where the copies here come from.
     private var origins = Origins()
     /// Where the topics there come from that are copies of topics here.
@@ -91,7 +93,7 @@ struct MirroredTopics {
     mutating func look(
         after positions: [PartitionName: CopyPosition] = [:]
     ) async throws(KafkaClientError) -> Found {
-        origins = Origins(positions)
+        origins = Origins(otherPositions + positions.values)
         // A look that has failed may not have come to all topics.
         earlierReasons.merge(postponed) { $1 }
         postponed = [:]
@@ -149,11 +151,11 @@ struct MirroredTopics {
                 hasRead = true
                 // A mirror needs no right to read them.
                 let notes = try? await PositionTopic.positions(in: settingsSource, from: clusterID)
-                originsThere = notes.map { Origins($0) } ?? originsThere
+                originsThere = notes.map { Origins(Array($0.values)) } ?? originsThere
             }
             guard originsThere.contains(copy: topic.id, of: id) else { continue }
             let reason = """
-                it was mirrored from here, so its records would be doubled. To go back, stop that \
+                it was mirrored from here, so its records could be doubled. To go back, stop that \
                 mirror, save the topic here with martlet backup, and delete it here
                 """
             postpone(topic.name, reason)
@@ -298,7 +300,7 @@ struct MirroredTopics {
         }
     }
 
-    /// Leaves a copy as it is if its original was deleted and created anew; false if it was not.
+    /// Leaves a topic out if it was deleted there and created anew; false if it was not.
     ///
     /// That may have been a mistake, and then only the copy has the records. While nothing is
     /// copied its positions name the deleted topic, so that the next mirror knows of it, too.
@@ -308,14 +310,16 @@ struct MirroredTopics {
         needing needed: [String]? = nil
     ) async throws(KafkaClientError) -> Bool {
         guard try await origins.hasLostOriginal(topic, in: source) else { return false }
-        let reason = needed.map {
-            """
-            its settings could delete the old records here. Set \($0.joined(separator: " ")) \
-            there, or delete the copy if nobody needs them
-            """
+        // No setting is advised for the original: it could delete records there.
+        let risk = needed.map {
+            "the new settings could delete them (the copy has \($0.joined(separator: " ")))"
         }
-        let unknown = "its settings cannot be compared with those here"
-        postpone(topic.name, "it was created anew there, and \(reason ?? unknown)")
+        let reason = """
+            the copy has records of another topic of this name, and \
+            \(risk ?? "the settings cannot be compared"). If they are needed, save them with \
+            martlet backup. Then delete the copy, or give it the settings of the new topic
+            """
+        postpone(topic.name, reason)
         return true
     }
 

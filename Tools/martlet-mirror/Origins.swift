@@ -8,8 +8,8 @@ struct Origins {
     /// By the id of a copy: the ids of its originals, and whether records have come from each.
     private var originals: [String: [String: Bool]] = [:]
 
-    init(_ positions: [PartitionName: CopyPosition] = [:]) {
-        for position in positions.values {
+    init(_ positions: [CopyPosition] = []) {
+        for position in positions {
             let ids = position.topics
             guard ids.count == 2, !ids.contains("") else { continue }
             let hasRecords = position.target != 0 || originals[ids[1]]?[ids[0]] == true

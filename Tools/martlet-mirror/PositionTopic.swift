@@ -59,8 +59,10 @@ struct PositionTopic {
         return try await Self(existingIn: client, sourceID: sourceID).load().positions
     }
 
-    /// What earlier starts have noted.
-    func load() async throws -> (positions: [PartitionName: CopyPosition], overrides: Overrides) {
+    /// What earlier starts have noted, and the positions of mirrors from other sources.
+    func load() async throws -> (
+        positions: [PartitionName: CopyPosition], overrides: Overrides, others: [CopyPosition]
+    ) {
         let start = try await client.offset(of: Self.partition, at: .earliest)
         let end = try await client.offset(of: Self.partition, at: .latest)
         let records = Mutex<[String: FetchedRecord]>([:])
@@ -72,10 +74,14 @@ struct PositionTopic {
         }
         var found: [PartitionName: CopyPosition] = [:]
         var overrides: [String: Overrides.Note] = [:]
+        var others: [CopyPosition] = []
         for (key, record) in records.withLock({ $0 }) {
             let parts = key.split(separator: "/").map(String.init)
-            guard let value = record.value, parts.count == 3, parts[0] == sourceID else { continue }
-            if let partition = Int32(parts[2]) {
+            guard let value = record.value, parts.count == 3 else { continue }
+            if parts[0] != sourceID {
+                let position = try? Self.decode(CopyPosition.self, from: value, about: key)
+                if let position { others.append(position) }
+            } else if let partition = Int32(parts[2]) {
                 let name = PartitionName(parts[1], partition)
                 var position = try Self.decode(CopyPosition.self, from: value, about: "\(name)")
                 position.time = position.time ?? record.timestamp
@@ -84,7 +90,7 @@ struct PositionTopic {
                 overrides[parts[1]] = try Self.decode(Overrides.Note.self, from: value, about: key)
             }
         }
-        return (found, Overrides(overrides, store: self))
+        return (found, Overrides(overrides, store: self), others)
     }
 
     private static func decode<Value: Decodable>(
