@@ -4,6 +4,7 @@ import Glibc
 import JournalHistory
 import KafkaClient
 import Metadata
+import Model
 import ToolSupport
 
 struct Doctor: ToolCommand {
@@ -15,7 +16,8 @@ struct Doctor: ToolCommand {
             What is wrong is asked of the brokers; since when, of journals: this machine's, with \
             those that systemd-journal-remote has gathered here, or those of the machines that \
             --host names. Ends as `martlet cluster health` does, but also calls the \
-            cluster degraded if a broker does not know a partition's leader.
+            cluster degraded if a broker does not know a partition's leader, or if another \
+            cluster answers at one of the addresses.
 
             It also names consumer groups that are beyond the end of a partition, and so may skip \
             records. It warns 30 days before a daemon's certificate ends, and of settings that \
@@ -45,7 +47,7 @@ struct Doctor: ToolCommand {
 
     func perform() async throws {
         let given = try cluster.addresses()
-        let (report, found, others) = try await cluster.withClient("martlet-cluster") { client in
+        let (report, found) = try await cluster.withClient("martlet-cluster") { client in
             var report = try await ClusterReport.read(client)
             let ofGroups = await Self.groupsAhead(report, client)
             let ending = await Self.endingCertificates(report, client)
@@ -58,12 +60,12 @@ struct Doctor: ToolCommand {
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
             let signs = await client.signsOfLife(of: addresses)
-            let tried = Set(report.addresses.values)
-            let others = await client.otherClusters(trying: given.filter { !tried.contains($0) })
+            let untried = Set(given).union(report.addresses.values).subtracting(addresses.values)
+            report.otherClusters = await client.otherClusters(trying: Array(untried))
             let isLed = (try? report.controllers.get()) != nil
-            return (report, Finding.correcting(all, by: signs, isLed: isLed), others)
+            return (report, Finding.correcting(all, by: signs, isLed: isLed))
         }
-        var findings = Finding.otherClusters(others, than: report.cluster.clusterID) + found
+        var findings = Finding.otherClusters(report) + found
         if findings.contains(where: { $0.problem != nil }) {
             let history = ProblemHistory(entries(), cluster: report.cluster.clusterID)
             for place in findings.indices {
@@ -78,7 +80,7 @@ struct Doctor: ToolCommand {
             show(report, findings)
         }
         let health = report.health
-        guard !health.isWell || !others.isEmpty else { return }
+        guard !health.isWell else { return }
         throw ExitCode((health.isServing ? ToolStatus.refused : .down).rawValue)
     }
 

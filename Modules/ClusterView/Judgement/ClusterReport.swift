@@ -38,6 +38,8 @@ public struct ClusterReport: Sendable {
     public var directories: [DirectoryDescription]?
     /// For each broker, the partitions whose leaders it does not know; only the doctor asks.
     public var unknownLeaders: [Int32: [PartitionName]] = [:]
+    /// The ids of other clusters that answer at brokers' addresses; only the doctor asks.
+    public var otherClusters: [Address: String] = [:]
 
     /// The dead letter topic of each topic that names one.
     var deadLetterTopics: [String: String] = [:]
@@ -197,6 +199,7 @@ public struct ClusterReport: Sendable {
             let count = Words.count(unknownLeaders.count, "broker")
             health.troubles.append("the clients of \(count) do not find all leaders")
         }
+        if !otherClusters.isEmpty { health.troubles.append("more than one cluster answers") }
         return health
     }
 

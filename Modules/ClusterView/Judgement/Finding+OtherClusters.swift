@@ -1,10 +1,12 @@
-public import Model
+import KafkaClient
+import Model
 
 extension Finding {
     /// Names the addresses at which other clusters answer, with the ids of these.
     ///
     /// The cluster that was asked may just as well be the wrong one.
-    public static func otherClusters(_ others: [Address: String], than own: String?) -> [Finding] {
+    public static func otherClusters(_ report: ClusterReport) -> [Finding] {
+        let (others, own) = (report.otherClusters, report.cluster.clusterID)
         guard !others.isEmpty else { return [] }
         let list = others.map { "\($0.key) is of \($0.value)" }.sorted().joined(separator: ", ")
         let finding = Finding(
