@@ -121,11 +121,7 @@ public struct FurtherDirectories: Equatable, Sendable {
                 places.append(Place(path: path, id: here.id))
                 continue
             }
-            // A directory that is at another path now has moved there, and is not missing.
-            let former = known.first { one in
-                one.path == path && !found.contains { $0.id == one.id }
-            }
-            if let former {
+            if let former = Self.absent(from: path, known: known, found: found) {
                 if let reason = reasons[path] ?? Self.takeNewDisk(at: path, files) {
                     missing.append(Missing(path: path, id: former.id, reason: reason))
                 } else {
@@ -138,6 +134,24 @@ public struct FurtherDirectories: Equatable, Sendable {
                 places.append(Place(path: path, id: nil))
             }
         }
+    }
+
+    /// The directory that is missing if a path holds none; nil if the path is free for a new one.
+    ///
+    /// A directory that is at another path now has moved there, and is not missing. But the one
+    /// whose place it has taken may be: when a disk is gone, the next ones may get other names.
+    private static func absent(
+        from path: String,
+        known: [KnownDirectory],
+        found: [KnownDirectory]
+    ) -> KnownDirectory? {
+        var path = path
+        for _ in known {
+            guard let former = known.first(where: { $0.path == path }) else { return nil }
+            guard let moved = found.first(where: { $0.id == former.id }) else { return former }
+            path = moved.path
+        }
+        return nil
     }
 
     /// Refuses to begin with an empty first directory while another path holds a data directory,

@@ -160,6 +160,25 @@ import Testing
         #expect(found.places.map(\.id) == [moved.id, nil] && found.missing.isEmpty)
     }
 
+    @Test func `a disk is missing also if the next ones have moved up to its path`() async throws {
+        let gone = KnownDirectory(path: "/a", id: DirectoryID(UniqueID(high: 2, low: 2)))
+        let moved = [try await make("/a"), try await make("/b")]
+        let known = [
+            gone, KnownDirectory(path: "/b", id: moved[0].id),
+            KnownDirectory(path: "/c", id: moved[1].id),
+        ]
+        let paths = ["/a", "/b", "/c"]
+        let found = try look(paths, known: known)
+        #expect(found.places.map(\.path) == ["/a", "/b"])
+        #expect(found.missing.map(\.id) == [gone.id] && found.missing.map(\.path) == ["/c"])
+        #expect(try files.kind(of: "/c") == nil)
+        #expect(try look(paths, known: found.known(moved)) == found, "the next start agrees")
+
+        try files.makeDirectory("/c")
+        _ = try files.open("/c/new-disk", .create)
+        #expect(try look(paths, known: known).places.map(\.path) == paths)
+    }
+
     @Test func `a damaged directory is missing, and one that never worked is refused`() async throws
     {
         let known = try await make("/a")
