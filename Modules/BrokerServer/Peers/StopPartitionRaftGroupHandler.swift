@@ -74,6 +74,11 @@ extension Shard {
         guard !starting.contains(request.raftGroupID) else {
             return completion(.failure(Refusal("Raft group is starting")))
         }
+        // The log forgets a replica before that is durable. If a repeated order were confirmed now,
+        // the next start might find the replica again, and nobody would ever delete it.
+        guard !deleting.contains(request.raftGroupID) else {
+            return completion(.failure(Refusal("an earlier deletion is not stored yet")))
+        }
         // A newer replica may already have taken the place of the one that the order names.
         if let node = request.nodeID, !manager.holds(request.raftGroupID, node) {
             return completion(.success("not running"))
@@ -90,16 +95,27 @@ extension Shard {
         }
         recentStarts[request.raftGroupID] = nil
         unhost(request.raftGroupID)
-        manager.stopRaftGroup(
-            request.raftGroupID,
-            request.nodeID,
-            purge: request.purge
-        ) { result in
+        stopGroup(request) { result in
             switch result {
             case .success: completion(.success(""))
             case .failure(.notRunning): completion(.success("not running"))
             case .failure(let error): completion(.failure(Refusal("\(error)")))
             }
+        }
+    }
+
+    /// Carries out an order that was checked, and remembers a deletion until it is durable.
+    func stopGroup(
+        _ request: StopPartitionRaftGroupRequest,
+        completion: @escaping (Result<Void, RaftHostError>) -> Void
+    ) {
+        let group = request.raftGroupID
+        if request.purge { deleting.insert(group) }
+        manager.stopRaftGroup(group, request.nodeID, purge: request.purge) { result in
+            // A log that has failed ends the daemon, so this does not last.
+            if case .failure(.storage) = result { return completion(result) }
+            self.deleting.remove(group)
+            completion(result)
         }
     }
 }

@@ -91,7 +91,7 @@ extension Shard {
         completion: @escaping (Result<String, Refusal>) -> Void
     ) {
         guard request.purge else { return completion(.success("not running")) }
-        manager.stopRaftGroup(request.raftGroupID, request.nodeID, purge: true) { result in
+        stopGroup(request) { result in
             if case .failure(let error) = result {
                 return completion(.failure(Refusal("\(error)")))
             }

@@ -87,6 +87,8 @@ final class Shard {
     var idleReplicas: [GroupIdentity] = []
     /// Groups whose start is under way.
     var starting: Set<RaftGroupID> = []
+    /// Groups with a deletion that is not durable: it is under way, or the disk has failed.
+    var deleting: Set<RaftGroupID> = []
     /// The request that started each group: the same one again is a replay.
     var recentStarts: [RaftGroupID: RequestID] = [:]
     /// Whether the controllers had a leader at the last tick.

@@ -1,3 +1,4 @@
+import Disk
 import InterBroker
 import InterBrokerProtocol
 import LogCapture
@@ -248,6 +249,20 @@ import Testing
         #expect(message == "not running")
         #expect(error(await stop(broker, purge: true)) == nil)
         #expect(try await broker.reference.run { !$0.manager.directory.holds(1001) })
+        try await broker.stop()
+    }
+
+    @Test func `a deletion that has failed is not confirmed when it is ordered again`() async throws
+    {
+        let broker = try await TestBroker.start()
+        _ = await start(broker, try await order(broker))
+        #expect(error(await stop(broker)) == nil)
+        // What the replica has written is stored first, so that the fault hits the deletion.
+        let log = try await broker.reference.run { $0.manager.directory }
+        await withCheckedContinuation { done in log.submit([]) { _ in done.resume() } }
+        broker.files.fail(.write, path: ".wal")
+        #expect(error(await stop(broker, purge: true)) != nil)
+        #expect(error(await stop(broker, purge: true)) != nil)
         try await broker.stop()
     }
 
