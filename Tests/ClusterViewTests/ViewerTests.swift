@@ -487,7 +487,7 @@ import Testing
 
 extension ClusterReport {
     /// A report that knows nothing but a cluster and its moves.
-    fileprivate init(of cluster: ClusterDescription, moves: [ReassignmentDescription] = []) {
+    init(of cluster: ClusterDescription, moves: [ReassignmentDescription] = []) {
         self.init(
             cluster: cluster,
             moves: moves,
