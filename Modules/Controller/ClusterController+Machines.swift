@@ -236,8 +236,8 @@ extension ClusterController {
         guard let disk, disk != .roomy else { return nil }
         return TroubleReport(
             what: "the disk of controller \(id) is \(disk == .full ? "full" : "nearly full")",
-            advice: "Free room on the disk of its data directory, or enlarge it. When most "
-                + "controllers have none left, topics and brokers cannot change."
+            advice: "Free room on the disk of its data directory, or enlarge it (see df and "
+                + "df -i). When most controllers have none left, topics and brokers cannot change."
         )
     }
 
