@@ -21,7 +21,8 @@ extension ClientCore {
                     if (try? result.get())?.errorCode == KafkaError.rebootstrapRequired.rawValue {
                         return completion(.failure(self.leave(connection)))
                     }
-                    completion(result.map { self.learn($0) })
+                    let accepted = result.flatMap { self.accept($0, over: connection) }
+                    completion(accepted.map { self.learn($0) })
                 }
             }
         }
@@ -31,7 +32,6 @@ extension ClientCore {
     private func learn(_ response: MetadataResponse) -> ClusterDescription {
         let cluster = ClusterDescription(response)
         if !cluster.brokers.isEmpty {
-            clusterID = clusterID ?? cluster.clusterID
             brokers = [:]
             for broker in cluster.brokers { brokers[broker.id] = broker.address }
             controllerID = cluster.controllerID

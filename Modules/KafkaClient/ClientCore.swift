@@ -112,6 +112,17 @@ final class ClientCore {
         for waiter in waiters { waiter(result) }
     }
 
+    /// Holds the open connections back until they have shown to which cluster they lead.
+    ///
+    /// While the first address is slow, others are called before any cluster is known.
+    func checkOpenConnections(besides known: Address) {
+        for case (let address, .open(let connection)) in links where address != known {
+            links[address] = .connecting([])
+            connection.onClose = nil
+            checkCluster(of: .success(connection)) { self.opened(address, $0) }
+        }
+    }
+
     /// The connection to an address, if there is one already.
     func openConnection(to address: Address) -> BrokerConnection? {
         guard case .open(let connection) = links[address], !connection.isClosed else { return nil }

@@ -10,22 +10,37 @@ extension ClientCore {
         of result: Result<BrokerConnection, KafkaClientError>,
         _ completion: @escaping Completion<BrokerConnection>
     ) {
-        guard options.staysInOneCluster, let clusterID, case .success(let connection) = result
+        guard options.staysInOneCluster, clusterID != nil, case .success(let connection) = result
         else { return completion(result) }
         call(.metadata, MetadataRequest(describing: []), over: connection) {
             [self] (answer: Result<MetadataResponse, KafkaClientError>) in
-            let address = connection.address
-            let checked = answer.flatMap { response -> Result<BrokerConnection, KafkaClientError> in
-                otherClusters[address] = nil
-                // A broker with an empty data directory names none until it hears a controller.
-                guard let other = response.clusterId, other != clusterID else { return result }
-                otherClusters[address] = other
-                let reason = "the broker at \(address) belongs to another cluster, \(other)"
-                return .failure(.unreachable(addresses: [address.description], reason: reason))
-            }
-            if case .failure(let error) = checked { connection.fail(error) }
-            completion(checked)
+            if case .failure(let error) = answer { connection.fail(error) }
+            completion(answer.flatMap { accept($0, over: connection) }.map { _ in connection })
         }
+    }
+
+    /// Passes metadata on, unless they are of another cluster; then it closes their connection.
+    ///
+    /// The first metadata say which cluster is the client's own.
+    func accept(
+        _ response: MetadataResponse,
+        over connection: BrokerConnection
+    ) -> Result<MetadataResponse, KafkaClientError> {
+        // A broker with an empty data directory names no cluster until it hears a controller.
+        guard options.staysInOneCluster, let id = response.clusterId else {
+            return .success(response)
+        }
+        let address = connection.address
+        if clusterID == nil {
+            clusterID = id
+            checkOpenConnections(besides: address)
+        }
+        otherClusters[address] = id == clusterID ? nil : id
+        guard id != clusterID else { return .success(response) }
+        let reason = "the broker at \(address) belongs to another cluster, \(id)"
+        let error = KafkaClientError.unreachable(addresses: [address.description], reason: reason)
+        connection.fail(error)
+        return .failure(error)
     }
 }
 

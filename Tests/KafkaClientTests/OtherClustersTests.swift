@@ -5,6 +5,23 @@ import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct OtherClustersTests {
     @Test(arguments: ["fake", "second"])
+    func `connections from before the first metadata are checked, too`(id: String) async throws {
+        let brokers = try await [FakeBroker.start(), FakeBroker.start(id: 1)]
+        await brokers[1].with { $0.clusterID = id }
+        var options = ClientOptions()
+        options.staysInOneCluster = true
+        let addresses = brokers.map(\.address)
+        let client = ClusterClient(bootstrap: addresses, options: options)
+        // This opens both connections.
+        #expect(await client.otherClusters(trying: addresses).isEmpty)
+        let own = try #require(try await client.describe(topics: []).clusterID)
+        let others = await client.otherClusters(trying: addresses)
+        #expect(Set(others.values) == Set(["fake", id]).subtracting([own]))
+        await client.close()
+        for broker in brokers { await broker.stop() }
+    }
+
+    @Test(arguments: ["fake", "second"])
     func `a change goes only to the cluster that was met first`(id: String) async throws {
         let (named, given) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
         for broker in [named, given] { await broker.create("orders") }
