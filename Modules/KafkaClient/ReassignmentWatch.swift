@@ -15,7 +15,7 @@ public struct ReassignmentWatch {
         /// The copies are elsewhere: somebody else has moved them.
         case overruled
         /// The partition has no leader, without whom nothing moves; the move is kept.
-        case leaderless(ReassignmentDescription)
+        case leaderless
     }
 
     /// The partition.
@@ -62,6 +62,6 @@ public struct ReassignmentWatch {
         }
         unclearLooks = 0
         if isSurveyed { looksWithoutLeader = found.leader < 0 ? looksWithoutLeader + 1 : 0 }
-        return looksWithoutLeader < Self.looksWithoutLeaderMax ? .ongoing(move) : .leaderless(move)
+        return looksWithoutLeader < Self.looksWithoutLeaderMax ? .ongoing(move) : .leaderless
     }
 }

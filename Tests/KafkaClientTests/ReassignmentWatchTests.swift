@@ -59,6 +59,6 @@ import Testing
             let partition = found(on: [1, 2, 3], leader: leader)
             #expect(watch.look(Self.move, partition, isSurveyed: true) == .ongoing(Self.move))
         }
-        #expect(watch.look(Self.move, vacant, isSurveyed: true) == .leaderless(Self.move))
+        #expect(watch.look(Self.move, vacant, isSurveyed: true) == .leaderless)
     }
 }
