@@ -95,6 +95,27 @@ import ToolSupport
         }
     }
 
+    @Test func `two mirrors that began together copy nothing`() async throws {
+        let (one, two) = try await (Cluster(1), Cluster(2))
+        try await one.mirror(to: two)
+        // With another id, the second does not find the notes of the first, as if they came late.
+        await one.broker.with { $0.clusterID = "not found" }
+        try await two.mirror(to: one)
+        await one.broker.with { $0.clusterID = "1" }
+        try await ClusterClientTests.send(["a"], over: one.client)
+        await #expect(throws: ToolFailure.self) { try await one.mirror(to: two) }
+        await #expect(throws: ToolFailure.self) { try await two.mirror(to: one) }
+        #expect(await one.broker.values("orders") == ["a"])
+        // The advice: the topic is deleted where the copy is wanted.
+        await two.giveTopicAnotherID()
+        try await one.mirror(to: two)
+        #expect(await two.broker.values("orders") == ["a"])
+        for cluster in [one, two] {
+            await cluster.client.close()
+            await cluster.broker.stop()
+        }
+    }
+
     @Test func `a copy is mirrored back only into a new topic`() async throws {
         try await afterMirror { there, here in
             await #expect(throws: ToolFailure.self) { try await here.mirror(to: there) }

@@ -183,6 +183,11 @@ struct MirrorLoop {
             // Noted before anything is written: what is behind it here was written by the mirror.
             try await note(session, found)
             await session.flush()
+            if session.failure == nil, await topics.isMirroredBack(found) {
+                found = try await topics.look(after: positions)
+                await session.close()
+                return false
+            }
             await session.start(from: source, ids: found.sourceIDs)
             var next = try await follow(session, found, ends)
             await session.stop()

@@ -34,8 +34,7 @@ struct MirroredTopics {
     var otherPositions: [CopyPosition] = []
     /// Where the copies here come from.
     private var origins = Origins()
-    /// Where the topics there come from that are copies of topics here.
-    private var originsThere = Origins()
+    private var mirrorsBack = MirrorsBack()
     /// Stands in `settled` for an unconfirmed change; it differs from every value there.
     private static let valueInDoubt = "?"
     /// The topics that lack settings here because the controllers did not answer.
@@ -112,7 +111,8 @@ struct MirroredTopics {
         let cluster = try await target.describe(topics: names)
         let here = Dictionary(cluster.topics.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var new: [String] = []
-        await postponeCopies(among: there, of: here, clusterID: cluster.clusterID)
+        mirrorsBack.clusterID = cluster.clusterID
+        await postponeCopies(among: there, of: here)
         for topic in there where postponed[topic.name] == nil {
             let known = here[topic.name]
             if try await make(topic, as: known, brokers: cluster.brokers.count) {
@@ -139,27 +139,28 @@ struct MirroredTopics {
     /// Leaves out the topics there that were copied from here: they would come back doubled.
     private mutating func postponeCopies(
         among there: [TopicDescription],
-        of here: [String: TopicDescription],
-        clusterID: String?
+        of here: [String: TopicDescription]
     ) async {
-        var hasRead = false
-        for topic in there {
-            guard let id = here[topic.name]?.id, id != .zero, let clusterID,
-                !origins.contains(copy: id, of: topic.id)
-            else { continue }
-            if !hasRead, !originsThere.contains(copy: topic.id, of: id) {
-                hasRead = true
-                // A mirror needs no right to read them.
-                let notes = try? await PositionTopic.positions(in: settingsSource, from: clusterID)
-                originsThere = notes.map { Origins(Array($0.values)) } ?? originsThere
-            }
-            guard originsThere.contains(copy: topic.id, of: id) else { continue }
-            let reason = """
-                it was mirrored from here, so its records could be doubled. To go back, stop that \
-                mirror, save the topic here with martlet backup, and delete it here
-                """
-            postpone(topic.name, reason)
+        let pairs = there.map {
+            MirrorsBack.Pair(name: $0.name, there: $0.id, here: here[$0.name]?.id ?? .zero)
         }
+        // The others are checked at the start of each session, which is enough.
+        let new = pairs.filter { !origins.contains(copy: $0.here, of: $0.there) }
+        await mirrorsBack.read(about: new, in: settingsSource, own: origins)
+        for pair in pairs {
+            if let why = mirrorsBack.refusal(of: pair, own: origins) { postpone(pair.name, why) }
+        }
+    }
+
+    /// Whether another mirror copies one of these topics back; the next look leaves it out.
+    ///
+    /// Call it after the positions are noted, and before records are copied.
+    mutating func isMirroredBack(_ found: Found) async -> Bool {
+        let pairs = found.sourceIDs.map {
+            MirrorsBack.Pair(name: $0, there: $1, here: found.targetIDs[$0] ?? .zero)
+        }
+        await mirrorsBack.read(about: pairs, in: settingsSource, own: origins)
+        return pairs.contains { mirrorsBack.refusal(of: $0, own: origins) != nil }
     }
 
     /// Takes out the partitions that would keep all others from being copied.
