@@ -98,7 +98,13 @@ final class Supervisor: Sendable {
 
     /// Enters a phase and says so at once.
     func enter(_ phase: DaemonPhase) {
-        state.withLock { $0.phase = phase }
+        state.withLock { state in
+            switch (state.phase, phase) {
+            // A stop may begin to wait during the start. It must go on asking for more time.
+            case (.waitingToStop, .starting), (.waitingToStop, .serving): break
+            default: state.phase = phase
+            }
+        }
         progress.beginSteps()
         if phase != .serving { sendStatus() }
     }

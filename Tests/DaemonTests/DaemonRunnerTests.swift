@@ -227,6 +227,15 @@ import Testing
         #expect(recorder.events.count { $0 == "WATCHDOG=1" } == fed)
     }
 
+    @Test func `a wait to stop that began during the start outlasts it`() {
+        let supervisor = recorder.supervisor(ProgressRegistry(), watchdog: nil)
+        supervisor.enter(.waitingToStop("broker 2 is away"))
+        supervisor.enter(.starting("listener"))
+        supervisor.enter(.serving)
+        supervisor.look()
+        #expect(recorder.events == [Self.waits, "EXTEND_TIMEOUT_USEC=30000000"])
+    }
+
     @Test func `a reload says RELOADING and READY`() async {
         var runner = recorder.runner([recorder.service("log")])
         runner.reload = { "log_level" }
