@@ -225,7 +225,7 @@ enum ListOffsetsHandler {
         from start: Offset
     ) -> Offset? {
         batch.withUnsafeReadableBytes { bytes -> Offset? in
-            guard let header = RecordBatchHeader(bytes), header.appendTime == nil,
+            guard let header = RecordBatchHeader(bytes),
                 let records = records(in: bytes, header),
                 records.withUnsafeBytes({ search($0, header, timestamp, start) }) == nil
             else { return nil }
@@ -275,12 +275,11 @@ enum ListOffsetsHandler {
         batch.withUnsafeReadableBytes { bytes in
             guard let header = RecordBatchHeader(bytes) else { return nil }
             let offset = max(header.baseOffset, start).rawValue
-            if let time = header.appendTime { return (offset, time) }
-            let first = (offset: offset, timestamp: header.baseTimestamp)
+            let first = (offset: offset, timestamp: header.appendTime ?? header.baseTimestamp)
             // The base timestamp is nearly always that of the first record. If it is late enough,
             // the batch need not be opened.
             guard
-                header.baseTimestamp < timestamp || header.baseOffset < start || header.isCleaned
+                first.timestamp < timestamp || header.baseOffset < start || header.isCleaned
             else {
                 return first
             }
@@ -308,7 +307,7 @@ enum ListOffsetsHandler {
     ) -> (offset: Int64, timestamp: Int64)? {
         var walk = RecordWalk(records, of: header)
         while let record = try? walk.next() {
-            let time = header.baseTimestamp &+ record.timestampDelta
+            let time = header.appendTime ?? (header.baseTimestamp &+ record.timestampDelta)
             let offset = header.baseOffset.rawValue &+ Int64(record.offsetDelta)
             if time >= timestamp, offset >= start.rawValue { return (offset, time) }
         }

@@ -160,6 +160,11 @@ import Testing
             let found = ListOffsetsHandler.firstRecord(at: time, in: batch)
             #expect(found?.offset == 2 && found?.timestamp == 30, "at \(time)")
         }
+        header.attributes.insert(.logAppendTime)
+        header.maxTimestamp = 500
+        let stamped = ByteBuffer(bytes: header.batch(of: records + record))
+        let found = ListOffsetsHandler.firstRecord(at: 400, in: stamped)
+        #expect(found?.offset == 2 && found?.timestamp == 500)
     }
 
     // MARK: A whole broker
