@@ -95,18 +95,4 @@ public enum ServiceManager {
     public static var credentialsDirectory: String? {
         getenv("CREDENTIALS_DIRECTORY").map { String(cString: $0) }
     }
-
-    /// The bytes of a credential; nil when it is absent, unreadable or larger than 64 KiB.
-    public static func credential(_ name: String) -> [UInt8]? {
-        guard let directory = credentialsDirectory, !name.isEmpty, !name.contains("/"),
-            name != "..", name != "."
-        else { return nil }
-        let file = open("\(directory)/\(name)", O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: 65_537)
-        let count = read(file, &bytes, bytes.count)
-        guard count >= 0, count < bytes.count else { return nil }
-        return Array(bytes[..<count])
-    }
 }

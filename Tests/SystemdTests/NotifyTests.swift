@@ -93,26 +93,6 @@ import Testing
         #expect(fake.receive() == "BARRIER=1")
     }
 
-    @Test func `a credential is read from its directory and from nowhere else`() throws {
-        var template = Array("/tmp/martlet-test-XXXXXX".utf8CString)
-        _ = try #require(mkdtemp(&template))
-        let bytes = template.dropLast().map { UInt8(bitPattern: $0) }
-        let folder = String(decoding: bytes, as: UTF8.self)
-        let file = try #require(fopen("\(folder)/tls.key", "w"))
-        fputs("secret", file)
-        fclose(file)
-        setenv("CREDENTIALS_DIRECTORY", folder, 1)
-        defer {
-            unsetenv("CREDENTIALS_DIRECTORY")
-            unlink("\(folder)/tls.key")
-            rmdir(folder)
-        }
-        #expect(ServiceManager.credential("tls.key") == Array("secret".utf8))
-        #expect(ServiceManager.credential("other") == nil)
-        #expect(ServiceManager.credential("../etc/passwd") == nil)
-        #expect(ServiceManager.credential("..") == nil)
-    }
-
     @Test func `the allocator takes the tuning`() {
         #expect(ProcessTuning.tuneAllocator())
     }
