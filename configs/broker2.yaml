@@ -283,7 +283,8 @@ group_max_session_timeout_ms: 1800000
 group_max_size: 10000
 
 # How long a group without members keeps the offsets that it has committed. Those of a deleted topic
-# go with the topic.
+# go with the topic. In a group with members, offsets of topics that no member subscribes to go this
+# long after their commit. So do those of consumers that assign partitions to themselves.
 # unit: minutes | default: 10080 (a week) | 1 to 5256000
 offsets_retention_minutes: 10080
 
