@@ -109,7 +109,7 @@ struct Restore: ToolCommand {
     ) async throws {
         try await refuseExisting(manifest.topics.map { newName ?? $0.name }, client)
         var isWhole = true
-        for topic in manifest.topics {
+        for (place, topic) in manifest.topics.enumerated() {
             let run = TopicRestore(
                 topic,
                 commits: manifest.commits.filter { $0.topic == topic.name },
@@ -121,10 +121,16 @@ struct Restore: ToolCommand {
                 martlet restore: interrupted: topic '\(newName ?? topic.name)' may lack records, \
                 settings and offsets of groups: delete it, and restore it again
                 """
-            try await saying(whenInterrupted: warning) {
-                try await run.perform(replicationFactor: replicationFactor)
-                // Under a new name the topic is a copy, and the groups may live.
-                if groups, newName == nil { try await run.commit() }
+            let rest = Self.notBegun(manifest.topics.dropFirst(place + 1))
+            do {
+                try await saying(whenInterrupted: warning + (rest.map { "\n\($0)" } ?? "")) {
+                    try await run.perform(replicationFactor: replicationFactor)
+                    // Under a new name the topic is a copy, and the groups may live.
+                    if groups, newName == nil { try await run.commit() }
+                }
+            } catch {
+                if let rest { Terminal.say(rest) }
+                throw error
             }
             isWhole = isWhole && run.isWhole
         }
@@ -134,6 +140,16 @@ struct Restore: ToolCommand {
             "all records are restored, but not all settings and offsets of groups",
             advice: "Set what is named above: martlet topic alter, martlet group reset"
         )
+    }
+
+    /// Names the topics behind the one at which a restore ends; nil if there are none.
+    private static func notBegun(_ topics: ArraySlice<BackupManifest.Topic>) -> String? {
+        guard !topics.isEmpty else { return nil }
+        // The text for a signal is never freed, and there is one for each topic.
+        let names = topics.prefix(20).map { printable($0.name) }
+        let more = topics.count > names.count ? " and \(topics.count - names.count) more" : ""
+        return "martlet restore: not begun, and still to be restored: "
+            + names.joined(separator: " ") + more
     }
 
     /// The part of the backup that is wanted.
@@ -156,6 +172,8 @@ struct Restore: ToolCommand {
     private func refuseExisting(_ names: [String], _ client: ClusterClient) async throws {
         let found = try await client.describe(topics: names).topics
         guard let topic = found.first(where: { !$0.isUnknown }) else { return }
+        // A topic that is hidden from the user need not exist.
+        try await client.requireVisible(topics: [topic.name])
         throw ToolFailure(
             .refused,
             "topic '\(topic.name)' exists already",

@@ -329,6 +329,14 @@ final class TopicRestore: Sendable {
 
     /// Commits for groups where they go on; those that have members are left to them.
     func commit() async throws {
+        if !topic.hasCommits, !commits.isEmpty {
+            Terminal.say(
+                """
+                martlet restore: warning: the groups of '\(name)' get the offsets of an earlier \
+                backup run. They do all work since then again, even if its results are restored
+                """
+            )
+        }
         let progress = state.withLock { $0.progress }
         for (group, commits) in Dictionary(grouping: commits, by: \.group).sorted(by: {
             $0.key < $1.key
@@ -347,9 +355,18 @@ final class TopicRestore: Sendable {
             do throws(KafkaClientError) {
                 let refused = try await client.commit(offsets, toGroup: group)
                 if let (place, error) = refused.first { tell(group, "\(place): \(error)") }
+                advise(group, toTake: offsets.filter { refused[$0.key] != nil })
             } catch {
-                guard case .refused = error else { throw error }
-                tell(group, "\(error)")
+                guard case .refused(let code, _) = error else {
+                    Terminal.say(
+                        "martlet restore: topic '\(name)' may lack offsets of groups: delete it, "
+                            + "and restore it again"
+                    )
+                    throw error
+                }
+                let members = "it has members; one that was killed counts until its session ends"
+                tell(group, code == .unknownMemberID ? members : "\(error)")
+                advise(group, toTake: offsets)
             }
         }
     }
@@ -364,6 +381,22 @@ final class TopicRestore: Sendable {
             to \(place) during the restore: offsets \(offsets.joined(separator: ", "))
             """
         )
+    }
+
+    /// Says where a group goes on.
+    ///
+    /// Nobody else knows: the backup has the offsets of the original.
+    private func advise(_ group: String, toTake offsets: [PartitionName: GroupOffset]) {
+        // A reset cannot write the note that says which earlier letters still wait.
+        guard group != RetriedLetters.group else { return }
+        for (place, next) in offsets.sorted(by: { $0.key.partition < $1.key.partition }) {
+            let words = [ShellWord.of(group), "\(ShellWord.of(name))/\(place.partition)"]
+            let dashes = group.hasPrefix("-") || name.hasPrefix("-") ? "-- " : ""
+            Terminal.say(
+                "  martlet group reset --yes --to \(next.offset) \(dashes)"
+                    + words.joined(separator: " ")
+            )
+        }
     }
 
     private func tell(_ group: String, _ reason: String) {

@@ -1,0 +1,79 @@
+import Backup
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    @Suite("What a restore says of the work that it leaves")
+    struct UnfinishedRestoreTests {
+        /// Runs a cluster that has lost `a` and `b`; in their backup group `g` wants record 4.
+        private func run(_ name: String, _ body: (TestCluster) async throws -> Void) async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run(name, shape) { cluster in
+                try await cluster.succeed("topic", "create a b --partitions 1")
+                try await cluster.succeed("produce", "a", input: "1\n2\n3\n4\n5\n")
+                try await cluster.succeed("topic", "trim a --before 2 --yes")
+                try await cluster.succeed("group", "reset g a --to 3 --yes")
+                try await cluster.succeed("backup", "a b --to files")
+                try await cluster.succeed("topic", "delete a b --yes")
+                try await eventually("the topics are gone") {
+                    let names = try await cluster.succeed("topic", "list").split(separator: "\n")
+                    return !names.contains("a") && !names.contains("b")
+                }
+                try await body(cluster)
+            }
+        }
+
+        @Test func `a group that takes no offsets can be set later`() async throws {
+            try await run("restore-group-later") { cluster in
+                try await cluster.succeed("topic", "create other --partitions 1")
+                // A share group refuses them, and needs no member for that.
+                try await eventually("the name belongs to a share group") {
+                    let reset = "reset busy other --share --to earliest --yes"
+                    return try await cluster.attempt("group", reset).isSuccess
+                }
+                let folder = BackupFolder("\(cluster.directory)/files")
+                var manifest = try folder.manifest()
+                try #require(manifest.commits.count == 1)
+                manifest.commits[0].group = "busy"
+                try folder.save(manifest)
+                let restore = try await cluster.attempt("restore", "files")
+                let advice = "reset --yes --to 1 busy a/0"
+                #expect(restore.exit == .status(1), "\(restore.report)")
+                #expect(restore.errors.contains("martlet group \(advice)\n"), "\(restore.report)")
+                try await cluster.succeed("group", advice)
+            }
+        }
+
+        @Test func `a failure names the topics that were not begun`() async throws {
+            try await run("restore-not-begun") { cluster in
+                let restore = try await cluster.attempt("restore", "files --replication-factor 3")
+                #expect(restore.errors.contains("still to be restored: b\n"), "\(restore.report)")
+            }
+        }
+
+        @Test func `a missing right is not taken for a topic that exists`() async throws {
+            try await run("restore-no-right") { cluster in
+                let broker = cluster.broker(1)
+                #expect(try await broker.stop() == .status(0))
+                try broker.addSetting("authorization: true\nsuper_users: [\"User:admin\"]")
+                try broker.start()
+                try await broker.waitUntilReady()
+                let restore = try await cluster.attempt("restore", "files")
+                #expect(restore.errors.contains("may not describe topic 'a'"), "\(restore.report)")
+            }
+        }
+
+        @Test func `offsets of an earlier run are not set in silence`() async throws {
+            try await run("restore-old-offsets") { cluster in
+                let folder = BackupFolder("\(cluster.directory)/files")
+                var manifest = try folder.manifest()
+                manifest.topics[0].hasCommits = false
+                try folder.save(manifest)
+                let restore = try await cluster.attempt("restore", "files --partial")
+                #expect(restore.isSuccess, "\(restore.report)")
+                #expect(restore.errors.contains("'a' get the offsets of an earlier"))
+            }
+        }
+    }
+}
