@@ -44,9 +44,10 @@ struct OrderedService: Service {
             try await cancelWhenGracefulShutdown { try await start() }
         } catch {
             let isStopping = Task.isShuttingDownGracefully
+            // This comes first: it says why, and sets a deadline in case the stop hangs.
+            if !isStopping { failed(error) }
             await service.stop()
             if isStopping { return }
-            failed(error)
             throw error
         }
         line.give(position + 1)

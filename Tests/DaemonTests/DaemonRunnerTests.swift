@@ -134,6 +134,19 @@ import Testing
         #expect(recorder.story.contains("error: testd did not stop in time and ends as it is"))
     }
 
+    @Test func `a failed start says why and ends although its stop hangs`() async {
+        var runner = recorder.runner([
+            DaemonService(
+                "stuck",
+                start: { throw DaemonFailure(status: .storage, reason: "the disk is gone") },
+                stop: { await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in } }
+            )
+        ])
+        runner.failTimeout = .milliseconds(50)
+        #expect(await runner.run() == .storage)
+        #expect(recorder.story.contains { $0.contains("the disk is gone") })
+    }
+
     /// A daemon that waits before it stops, until `obstacle` is nil.
     private func waiting(_ obstacle: Obstacle) -> DaemonRunner {
         var runner = recorder.runner([recorder.service("log")])
