@@ -63,6 +63,12 @@ public struct ClusterOptions: ParsableArguments {
         }
     }
 
+    /// The arguments with which another command reaches the same cluster in the same way.
+    public var choice: [String] {
+        let brokers = givenBootstrap.map { ["--bootstrap", $0] } ?? []
+        return brokers + ((try? usedContext()).map { ["--context", $0.name] } ?? [])
+    }
+
     /// What names brokers and not a context.
     private var givenBootstrap: String? {
         bootstrap ?? (context == nil ? Terminal.environment("MARTLET_BOOTSTRAP") : nil)

@@ -126,7 +126,7 @@ struct Restore: ToolCommand {
                 try await saying(whenInterrupted: warning + (rest.map { "\n\($0)" } ?? "")) {
                     try await run.perform(replicationFactor: replicationFactor)
                     // Under a new name the topic is a copy, and the groups may live.
-                    if groups, newName == nil { try await run.commit() }
+                    if groups, newName == nil { try await run.commit(in: cluster) }
                 }
             } catch {
                 if let rest { Terminal.say(rest) }

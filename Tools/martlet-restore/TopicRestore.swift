@@ -328,7 +328,9 @@ final class TopicRestore: Sendable {
     // MARK: Groups
 
     /// Commits for groups where they go on; those that have members are left to them.
-    func commit() async throws {
+    ///
+    /// - Parameter cluster: how the user has named the cluster, for the commands that are advised.
+    func commit(in cluster: ClusterOptions) async throws {
         if !topic.hasCommits, !commits.isEmpty {
             Terminal.say(
                 """
@@ -355,7 +357,7 @@ final class TopicRestore: Sendable {
             do throws(KafkaClientError) {
                 let refused = try await client.commit(offsets, toGroup: group)
                 if let (place, error) = refused.first { tell(group, "\(place): \(error)") }
-                advise(group, toTake: offsets.filter { refused[$0.key] != nil })
+                advise(group, toTake: offsets.filter { refused[$0.key] != nil }, in: cluster)
             } catch {
                 guard case .refused(let code, _) = error else {
                     Terminal.say(
@@ -366,7 +368,7 @@ final class TopicRestore: Sendable {
                 }
                 let members = "it has members; one that was killed counts until its session ends"
                 tell(group, code == .unknownMemberID ? members : "\(error)")
-                advise(group, toTake: offsets)
+                advise(group, toTake: offsets, in: cluster)
             }
         }
     }
@@ -386,14 +388,20 @@ final class TopicRestore: Sendable {
     /// Says where a group goes on.
     ///
     /// Nobody else knows: the backup has the offsets of the original.
-    private func advise(_ group: String, toTake offsets: [PartitionName: GroupOffset]) {
+    private func advise(
+        _ group: String,
+        toTake offsets: [PartitionName: GroupOffset],
+        in cluster: ClusterOptions
+    ) {
         // A reset cannot write the note that says which earlier letters still wait.
         guard group != RetriedLetters.group else { return }
+        // Without these, the command could change the group in the cluster that was saved.
+        let options = cluster.choice.map { "\(ShellWord.of($0)) " }.joined()
         for (place, next) in offsets.sorted(by: { $0.key.partition < $1.key.partition }) {
             let words = [ShellWord.of(group), "\(ShellWord.of(name))/\(place.partition)"]
             let dashes = group.hasPrefix("-") || name.hasPrefix("-") ? "-- " : ""
             Terminal.say(
-                "  martlet group reset --yes --to \(next.offset) \(dashes)"
+                "  martlet group reset \(options)--yes --to \(next.offset) \(dashes)"
                     + words.joined(separator: " ")
             )
         }

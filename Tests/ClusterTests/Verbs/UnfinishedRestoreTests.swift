@@ -1,5 +1,6 @@
 import Backup
 import ClusterHarness
+import KafkaClient
 import Testing
 
 extension ClusterTests {
@@ -38,7 +39,7 @@ extension ClusterTests {
                 manifest.commits[0].group = "busy"
                 try folder.save(manifest)
                 let restore = try await cluster.attempt("restore", "files")
-                let advice = "reset --yes --to 1 busy a/0"
+                let advice = "reset --bootstrap \(ShellWord.of(cluster.bootstrap)) --yes --to 1 busy a/0"
                 #expect(restore.exit == .status(1), "\(restore.report)")
                 #expect(restore.errors.contains("martlet group \(advice)\n"), "\(restore.report)")
                 try await cluster.succeed("group", advice)
