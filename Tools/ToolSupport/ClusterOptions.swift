@@ -63,10 +63,11 @@ public struct ClusterOptions: ParsableArguments {
         }
     }
 
-    /// The arguments with which another command reaches the same cluster in the same way.
+    /// The shell words with which another command reaches the same cluster in the same way.
     public var choice: [String] {
         let brokers = givenBootstrap.map { ["--bootstrap", $0] } ?? []
-        return brokers + ((try? usedContext()).map { ["--context", $0.name] } ?? [])
+        let named = (try? usedContext()).map { ["--context", $0.name] } ?? []
+        return (brokers + named).map(ShellWord.of)
     }
 
     /// What names brokers and not a context.

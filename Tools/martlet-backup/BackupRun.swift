@@ -175,7 +175,8 @@ final class BackupRun: Sendable {
             throw ToolFailure(
                 .refused,
                 "the backup has another topic '\(topic.name)', which was deleted since",
-                advice: "Choose another folder for the present one."
+                advice: "Choose another folder for the present one. This run stops for all topics: "
+                    + "name the others to go on with them here."
             )
         }
         saved.replicationFactor = copies

@@ -174,11 +174,12 @@ struct Restore: ToolCommand {
         guard let topic = found.first(where: { !$0.isUnknown }) else { return }
         // A topic that is hidden from the user need not exist.
         try await client.requireVisible(topics: [topic.name])
+        let words = ShellWord.topic(topic.name, with: cluster.choice.joined(separator: " "))
         throw ToolFailure(
             .refused,
             "topic '\(topic.name)' exists already",
             advice: """
-                Delete it first (martlet topic delete \(ShellWord.topic(topic.name))), \
+                Delete it first (martlet topic delete \(words)), \
                 restore --as NAME, or name only the other topics.
                 """
         )

@@ -171,6 +171,14 @@ final class TopicRestore: Sendable {
         let outcome = try await client.create(new, orFitTo: fewer) {
             Terminal.say("martlet restore: \($0)")
         }
+        if case .refused(.topicAlreadyExists, _) = outcome?.error {
+            throw ToolFailure(
+                .refused,
+                "somebody else has created topic '\(name)' during the restore",
+                advice: "Stop the programs that use it. Then delete it and restore it again, or "
+                    + "restore it --as NAME."
+            )
+        }
         if let error = outcome?.error {
             Terminal.say("martlet restore: cannot create topic '\(name)'")
             throw error
@@ -396,7 +404,7 @@ final class TopicRestore: Sendable {
         // A reset cannot write the note that says which earlier letters still wait.
         guard group != RetriedLetters.group else { return }
         // Without these, the command could change the group in the cluster that was saved.
-        let options = cluster.choice.map { "\(ShellWord.of($0)) " }.joined()
+        let options = cluster.choice.map { "\($0) " }.joined()
         for (place, next) in offsets.sorted(by: { $0.key.partition < $1.key.partition }) {
             let words = [ShellWord.of(group), "\(ShellWord.of(name))/\(place.partition)"]
             let dashes = group.hasPrefix("-") || name.hasPrefix("-") ? "-- " : ""

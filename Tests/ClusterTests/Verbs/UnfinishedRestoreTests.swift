@@ -53,6 +53,14 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the advice to delete a topic names the cluster`() async throws {
+            try await run("restore-exists") { cluster in
+                try await cluster.succeed("topic", "create a")
+                let restore = try await cluster.attempt("restore", "files")
+                #expect(restore.errors.contains("topic delete a --bootstrap "), "\(restore.report)")
+            }
+        }
+
         @Test func `a missing right is not taken for a topic that exists`() async throws {
             try await run("restore-no-right") { cluster in
                 let broker = cluster.broker(1)
