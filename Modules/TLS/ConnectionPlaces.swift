@@ -17,6 +17,9 @@ public struct ConnectionPlaces: Sendable {
         self.countMax = countMax
     }
 
+    /// How many places are taken.
+    public var count: Int { places.count }
+
     /// Gives a connection a place.
     ///
     /// - Parameter address: from where it calls, without its port.

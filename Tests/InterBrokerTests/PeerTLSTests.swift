@@ -347,6 +347,25 @@ import Testing
         }
     }
 
+    @Test func `daemons are also told from a crowd that keeps to its rate`() async throws {
+        let change: (inout ListenerOptions, inout PeerChecks) -> Void = { _, checks in
+            checks.members = { ["127.0.0.1:9190"] }
+        }
+        try await with(try authority.tls(Self.broker), change: change) { peers in
+            var strangers: [RawPeer] = []
+            for host in 1...ListenerShared.crowdMin {
+                strangers.append(try await RawPeer(to: peers.address, from: "127.0.1.\(host)"))
+            }
+            // Its other end is at the member's address.
+            let channel = strangers[0].channel
+            try await eventually("the member is no stranger") {
+                peers.listener.shared.isOfDaemon(channel)
+            }
+            #expect(peers.metrics.refusals("too_many_connections") == 0)
+            for stranger in strangers { await stranger.close() }
+        }
+    }
+
     @Test func `strangers get new turns with time, and take little memory`() {
         let options = ListenerOptions()
         var addresses = PeerAddresses(

@@ -15,7 +15,7 @@ import TLS
 public final class InterBrokerListener: Sendable {
     private let address: Address
     private let group: any EventLoopGroup
-    private let shared: ListenerShared
+    let shared: ListenerShared
     private let server = Mutex<ConnectionAcceptor?>(nil)
     private let preparing = Mutex<Task<Void, Never>?>(nil)
 
@@ -322,7 +322,7 @@ final class ListenerShared: Sendable {
         }
     }
 
-    private func isOfDaemon(_ channel: any Channel) -> Bool {
+    func isOfDaemon(_ channel: any Channel) -> Bool {
         guard let bits = channel.remoteAddress.flatMap(IPAddressBits.init) else { return false }
         return state.withLock { $0.addresses.isOfDaemon(bits) }
     }
@@ -381,6 +381,8 @@ final class ListenerShared: Sendable {
                 ? state.ofDaemons.add(channel, from: address)
                 : state.ofStrangers.add(channel, from: address)
         }
+        // Strangers who keep to their rate can still keep out a daemon that counts as one of them.
+        if state.withLock({ $0.ofStrangers.count }) >= Self.crowdMin { lookUpMembers(at: .now()) }
         guard let oldest else { return }
         refusals.record(
             PeerRefusal(.tooManyConnections, "more than \(limit) TLS handshakes under way"),
@@ -388,6 +390,11 @@ final class ListenerShared: Sendable {
         )
         oldest.close(promise: nil)
     }
+
+    /// So many handshakes of strangers are a reason to ask where the daemons are; 16.
+    ///
+    /// Asking may need the name server, so it is not done for every new address.
+    static let crowdMin = 16
 
     /// Counts a connection no longer that has shown a certificate, needs none, or has closed.
     ///
