@@ -94,6 +94,11 @@ extension TLSHandshakeError {
             self = certificate.map(Self.init(wrongHost:)) ?? Self(.wrongHost)
             return
         }
+        // Thousands may leave at once, and making the text of an error is slow.
+        if error as? NIOSSLError == .handshakeFailed(.sslError([.eofDuringHandshake])) {
+            self.init(.closed)
+            return
+        }
         let text = "\(error)"
         let meaning = Self.meanings.first { text.contains($0.part) }?.reason ?? .other
         switch meaning {

@@ -210,6 +210,11 @@ import Testing
         try expect("b", .certificateUntrusted, detail: "an authority has expired, above CN=b")
     }
 
+    @Test func `an end in the middle of a handshake counts as closed`() {
+        let end = NIOSSLError.handshakeFailed(.sslError([.eofDuringHandshake]))
+        #expect(TLSHandshakeError(end, certificate: nil, now: 0) == TLSHandshakeError(.closed))
+    }
+
     @Test func `a certificate that is refused in its last second has expired`() throws {
         try folder.make("b")
         let shown = try folder.identity("b").certificate
