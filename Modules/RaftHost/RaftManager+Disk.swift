@@ -10,7 +10,6 @@ import Telemetry
 struct DiskView {
     var limits = DiskLimits()
     var state = DiskState.ample
-    var percentFree = 100.0
     var bytesFree = Int.max
     /// Whether something that is stored waits for room, or all writing does.
     var isShort = false
@@ -33,8 +32,8 @@ private struct DiskLook {
     let room: StorageRoom
     /// What the reserve holds; bytes.
     let held: UInt64
-    /// The free share without what the reserve lacks: that was given up, and is no room for others.
-    let percentFree: Double
+    /// The room without what the reserve lacks: that was given up, and is no room for others.
+    let left: DiskRoom
 
     /// Looks, which blocks; nil when the file system does not say.
     init?(_ directory: LogDirectory, _ reserve: DiskReserve) {
@@ -43,7 +42,7 @@ private struct DiskLook {
         held = reserve.bytes
         var left = room.disk
         left.bytesFree -= min(left.bytesFree, reserve.missing(in: left))
-        percentFree = left.percentFree
+        self.left = left
     }
 }
 
@@ -111,12 +110,11 @@ extension RaftManager {
         guard let look else { return }
         storage.metrics.bytesFree.set(Int(clamping: look.room.disk.bytesFree))
         storage.metrics.bytes.set(Int(clamping: look.room.disk.bytesTotal))
-        storage.disk.percentFree = look.percentFree
         storage.disk.bytesFree = Int(clamping: look.room.disk.bytesFree)
         storage.disk.isShort = look.room.isShort
         let before = storage.disk.state
         let state = before.next(
-            percentFree: look.percentFree,
+            percentFree: look.left.percentFree,
             isShort: look.room.isShort,
             storage.disk.limits
         )
@@ -131,7 +129,7 @@ extension RaftManager {
         if before != state {
             storage.disk.allowance = half
             storage.disk.hasRefused = false
-            if shard.number == 0 { tell(of: storage, after: before) }
+            if shard.number == 0 { tell(of: storage, after: before, room: look.left) }
         }
         if storage.submitted.isEmpty || !storage.log.isShortOfRoom {
             storage.disk.logAllowance = UInt64(shareOfLog(in: storage))
@@ -144,11 +142,11 @@ extension RaftManager {
         moveLeadersToRoom(from: storage)
     }
 
-    private func tell(of storage: StorageDirectory, after before: DiskState) {
+    private func tell(of storage: StorageDirectory, after before: DiskState, room: DiskRoom) {
         StorageLogLines.disk(
             storage.disk.state,
             after: before,
-            percentFree: storage.disk.percentFree,
+            room: room,
             of: storages.count > 1 ? storage.log.path : nil,
             keepsRecords: storage.disk.limits.keepsRecords,
             logger

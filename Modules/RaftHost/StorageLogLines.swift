@@ -1,3 +1,4 @@
+import Disk
 public import Logging
 public import RaftLog
 import Systemd
@@ -12,20 +13,27 @@ public enum StorageLogLines {
         )
     }
 
+    /// Names the inodes if they are scarcer than the bytes: `df` alone would show room.
+    static func freeShare(of room: DiskRoom) -> String {
+        let bytes = DiskRoom(bytesFree: room.bytesFree, bytesTotal: room.bytesTotal)
+        let what = room.percentFree < bytes.percentFree ? " of its inodes" : ""
+        return "\(Int(room.percentFree)) %\(what) are free"
+    }
+
     /// The disk has another state than before.
     ///
     /// - Parameter directory: the data directory on it, if the daemon has several.
     static func disk(
         _ state: DiskState,
         after before: DiskState,
-        percentFree: Double,
+        room: DiskRoom,
         of directory: String?,
         keepsRecords: Bool,
         _ logger: Logger
     ) {
         let disk = directory.map { "The disk of \($0)" } ?? "The disk"
         let records = "clients' records" + (directory == nil ? "" : " for partitions there")
-        let percent = "\(Int(percentFree)) % are free"
+        let percent = freeShare(of: room)
         switch state {
         case .full where !keepsRecords:
             logger.error(
