@@ -322,7 +322,8 @@ enum LogLines {
         logger.notice(
             """
             This controller, \(controller), is no member of the cluster's controllers any more: \
-            it may be stopped
+            it may be stopped. If it should be one, it may run on data from before it was \
+            replaced: see martlet cluster doctor
             """,
             metadata: id(.controllerRemoved)
         )

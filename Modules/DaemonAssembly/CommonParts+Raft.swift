@@ -18,7 +18,8 @@ extension CommonParts {
         } catch {
             throw DaemonFailure(
                 status: .ofStorage(error),
-                reason: "cannot make the data directory: \(error)"
+                reason: "cannot make the data directory: \(error). If its disk is not mounted, "
+                    + "mount it first. The folder must belong to the user of the daemon"
             )
         }
     }

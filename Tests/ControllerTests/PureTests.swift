@@ -77,7 +77,8 @@ private func expectIdle(
                 "Controller 2 (incarnation 3) is no member of the controllers any more",
                 """
                 This controller, 2, is no member of the cluster's controllers any more: it may be \
-                stopped
+                stopped. If it should be one, it may run on data from before it was replaced: \
+                see martlet cluster doctor
                 """,
                 """
                 Changing the controllers has to wait: controller 2 (incarnation 3) does not have \

@@ -58,7 +58,8 @@ public struct FurtherDirectories: Equatable, Sendable {
                 """
             case .unusable(let path, let reason):
                 """
-                cannot use \(path), which data_directories names: \(reason). It must belong to the \
+                cannot use \(path), which data_directories names: \(reason). If its disk is not \
+                mounted, mount it first. The folder must belong to the \
                 user of the daemon; under systemd, each path but the default one also needs \
                 ReadWritePaths=-\(path) in a drop-in (systemctl edit brokerd)
                 """

@@ -190,6 +190,9 @@ public struct Finding: Encodable, Equatable, Sendable {
                     + "between it and the others. "
                     + "If it calls itself the leader, it may have begun a new cluster: see ADDING "
                     + "CONTROLLERS in martlet-operations(7). "
+                    + "If it calls itself no member any more, it runs on data from before it was "
+                    + "replaced: stop it, and start it with its newer data directory or, if that "
+                    + "is lost, with an empty one. "
                     + "If its data are lost, and it is waiting to be added: "
                     + "martlet cluster replace-controller \(away.id)"
             )

@@ -190,7 +190,9 @@ import Testing
         files.fail(.makeDirectory)
         #expect {
             try look(["/other/disk"])
-        } throws: { "\($0)".contains("ReadWritePaths=-/other/disk") }
+        } throws: {
+            "\($0)".contains("ReadWritePaths=-/other/disk") && "\($0)".contains("mount it first")
+        }
     }
 
     @Test func `a directory that has failed is left out once, and tried again after that`()
