@@ -47,6 +47,12 @@ struct AlertRule {
         """
     }
 
+    /// Controllers tell of their disks, too, and a disk without inodes counts as full.
+    private static let roomAdvice = """
+        Look at its room (df) and inodes (df -i). Enlarge the disk; for a broker, you can also \
+        keep less (retention.ms) or move partitions away.
+        """
+
     static let all: [AlertRule] = cluster + brokers
 
     private static let cluster = [
@@ -170,8 +176,9 @@ struct AlertRule {
             severity: .critical,
             patience: "1m",
             expression: "\(MetricName.diskState.text) == 2",
-            summary: "The disk of {{ $labels.instance }} is full: records are refused",
-            advice: "Keep less (retention.ms), move partitions away, or enlarge the disk."
+            summary: "The disk of {{ $labels.instance }} is full: a broker refuses records, "
+                + "a controller takes only a few more changes",
+            advice: roomAdvice
         ),
         AlertRule(
             name: "DiskNearlyFull",
@@ -179,15 +186,17 @@ struct AlertRule {
             patience: "5m",
             expression: "\(MetricName.diskState.text) == 1",
             summary: "The disk of {{ $labels.instance }} is nearly full",
-            advice: "Keep less (retention.ms), move partitions away, or enlarge the disk."
+            advice: roomAdvice
         ),
         AlertRule(
             name: "DiskFillsUp",
             severity: .warning,
             patience: "1h",
             expression: "predict_linear(\(MetricName.diskBytesFree.text)[6h], 86400) < 0",
-            summary: "The disk of {{ $labels.instance }} will be full within a day",
-            advice: "Keep less (retention.ms), move partitions away, or enlarge the disk."
+            summary: "The disk of {{ $labels.instance }} will be full within a day, "
+                + "at the pace of the last six hours",
+            advice: "Partitions that were just moved there count, too: see whether it still "
+                + "fills. " + roomAdvice
         ),
         AlertRule(
             name: "DiskSlow",
@@ -206,7 +215,8 @@ struct AlertRule {
             expression: "increase(\(MetricName.scrubFindings.text){result=\"damaged\"}[1h]) > 0 "
                 + "or ignoring (result) increase(\(MetricName.raftEntriesRepaired.text)[1h]) > 0",
             summary: "The disk of {{ $labels.instance }} gave back other data than were written",
-            advice: "Other copies repair it. Replace the disk if it happens again."
+            advice: "Other copies repair it, if there are any: martlet cluster doctor says "
+                + "whether damage is left. Replace the disk if it happens again."
         ),
         AlertRule(
             name: "DeadLettersWait",
