@@ -69,7 +69,7 @@ extension Partition {
         replica.answerCopied(inSync: inSyncCount(replica))
     }
 
-    /// Notes who votes, if the metadata presume others during a move; every second.
+    /// Notes who votes, if the metadata presume others during a move.
     func noteVoters(_ info: PartitionInfo?) {
         guard isConfirmedLeader, let replica else { return }
         guard let info, info.reassignment != nil else { return recentCommits.note(voters: nil) }

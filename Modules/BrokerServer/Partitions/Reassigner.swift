@@ -121,6 +121,7 @@ final class Reassigner {
         if work.members != view.members {
             work.members = view.members
             work.mayTransfer = ticks + Self.newsTicks
+            shard.reportVoters(of: partition, info)
         }
         if ReassignmentStep.isNews(info, view) { report(info, view, &work) }
         guard let step = ReassignmentStep.next(for: info, in: view) else { return }

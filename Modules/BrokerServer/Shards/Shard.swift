@@ -189,6 +189,13 @@ final class Shard {
     /// Finds the copies that lag, and reports each change: clients ask any broker what is in sync.
     func lookAtFollowers() { reportLag { $0.lookAtFollowers() } }
 
+    /// Reports new voters at once: if one of them is lost, this leader may not see the next look.
+    func reportVoters(of partition: Partition, _ info: PartitionInfo) {
+        let before = partition.recentCommits.lagging
+        partition.noteVoters(info)
+        if partition.recentCommits.lagging != before { reportLeader(partition) }
+    }
+
     private func reportLag(after look: (Partition) -> Void) {
         for partition in table.all {
             let before = partition.recentCommits.lagging

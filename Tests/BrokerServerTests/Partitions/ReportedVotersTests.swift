@@ -38,6 +38,26 @@ import Testing
         #expect(broker.metadata.leader(of: group)?.node == own)
     }
 
+    @Test func `new voters are reported without waiting for the next look`() throws {
+        let leader = try ManualLeader()
+        let (broker, group, own) = (leader.manual.broker, leader.replica.id, leader.replica.nodeID)
+        broker.played.commit(.reassignPartition(.init(group: group, brokers: [1])))
+        func isAlone() -> Bool {
+            let members = leader.replica.configuration
+            return members.voters == [own] && members.votersOutgoing.isEmpty
+        }
+        for _ in 0..<50 where !isAlone() {
+            leader.manual.settle()
+            broker.shard.tick(1, isLed: false)
+            broker.manager.tick()
+            for follower in leader.followers { leader.agree(follower, .appendResponse) }
+        }
+        try #require(isAlone())
+        leader.manual.settle()
+        let report = broker.reports.take().leaders.last { $0.group == group }
+        #expect(report?.lagging?.voters == [own])
+    }
+
     @Test func `no leader is named while a new voter that it needs is away`() throws {
         let manual = try ManualBroker()
         let broker = manual.broker
