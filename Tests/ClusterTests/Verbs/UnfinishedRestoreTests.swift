@@ -39,7 +39,8 @@ extension ClusterTests {
                 manifest.commits[0].group = "busy"
                 try folder.save(manifest)
                 let restore = try await cluster.attempt("restore", "files")
-                let advice = "reset --bootstrap \(ShellWord.of(cluster.bootstrap)) --yes --to 1 busy a/0"
+                let brokers = ShellWord.of(cluster.bootstrap)
+                let advice = "reset --bootstrap \(brokers) --yes --to 1 busy a/0"
                 #expect(restore.exit == .status(1), "\(restore.report)")
                 #expect(restore.errors.contains("martlet group \(advice)\n"), "\(restore.report)")
                 try await cluster.succeed("group", advice)
