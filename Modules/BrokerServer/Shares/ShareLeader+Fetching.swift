@@ -290,7 +290,9 @@ extension ShareLeader {
         case .earliest: begin(partition.logStartOffset.rawValue)
         case .byDuration(let milliseconds):
             reading.insert(group)
-            let time = max(0, service.now.unix - milliseconds)
+            // What the group skips now it never gets, so one wrong clock must not decide that.
+            let now = min(service.now.unix, service.shard?.retentionTime ?? .max)
+            let time = max(0, (service.shard?.stamp(for: now) ?? now) - milliseconds)
             findInTurn(time) { [self] finding in
                 reading.remove(group)
                 switch finding {

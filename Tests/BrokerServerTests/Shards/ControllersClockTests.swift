@@ -148,6 +148,27 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(arguments: [(-1, -1), (1, 1), (-1, 0), (1, 0)] as [(Int64, Int64)])
+    func `one wrong clock does not move the start of a share group`(
+        controller: Int64,
+        brokers: Int64
+    ) async throws {
+        let shares = ShareServingTests()
+        let (broker, client) = try await shares.start(
+            group: ["share.auto.offset.reset": "by_duration:PT1H"]
+        )
+        let own = try await broker.reference.run { $0.unixMilliseconds }
+        let (leader, time) = (own + controller * tenDays, own + brokers * tenDays)
+        try await broker.reference.run { $0.shard.compareClock(with: leader, ofBrokers: time) }
+        try await shares.produce(client, testBatch(["a"], timestamp: time - 7_200_000))
+        try await shares.produce(client, testBatch(["b"], timestamp: time))
+        let member = try await ShareMember("1", broker)
+        let first = try await member.fetch()
+        try await shares.produce(client, testBatch(["c"], timestamp: time))
+        #expect(first + (try await member.fetch()) == ["bx1", "cx1"])
+        try await broker.stop()
+    }
+
     @Test func `a clock that is set back does not stop cleanings for days`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }
