@@ -266,6 +266,7 @@ extension ClusterController {
                 "the clock of \(daemon) is \((abs(lead) + 500) / 1_000) s \(direction) the others",
             advice: "Compare the machines with timedatectl, and set the wrong one right. Until "
                 + "then delayed messages come too early or too late, and old records may be kept."
+                + " Some of that lasts longer: see \"clock\" in martlet-operations(7)."
         )
     }
 }
