@@ -488,7 +488,8 @@ enum BrokerLogLines {
         let direction = seconds > 0 ? "ahead of" : "behind"
         logger.warning(
             """
-            This machine's clock is \(abs(seconds)) s \(direction) the controllers': set it right. \
+            This machine's clock is \(abs(seconds)) s \(direction) the controller leader's: \
+            martlet cluster doctor names the one to set right. \
             Records are deleted only when they are too old by both
             """
         )

@@ -57,7 +57,7 @@ struct CompactionRules: Equatable, Sendable {
         for segment in log.ended {
             if segment.end > first {
                 // Where age does not matter, a clock that is behind stops no cleaning.
-                let isOld = lagMin <= 0 || now &- segment.newest >= lagMin
+                let isOld = lagMin <= 0 || now &- segment.newest(at: now) >= lagMin
                 guard isOld, segment.end <= stable else { break }
                 end = segment.end
             }

@@ -24,7 +24,13 @@ struct LogHistory: Equatable, Sendable {
 
         /// The time of its newest record: a timestamp that lies in the future counts for no more
         /// than the time when the segment ended.
-        var newest: Int64 { maxTimestamp < 0 ? time : min(maxTimestamp, time) }
+        ///
+        /// One that has come by `now` counts in full, since the clock that ended the segment may
+        /// have been behind. A producer's clock may be a minute ahead.
+        func newest(at now: Int64) -> Int64 {
+            guard maxTimestamp >= 0 else { return time }
+            return maxTimestamp - 60_000 <= now ? maxTimestamp : min(maxTimestamp, time)
+        }
     }
 
     /// The offset of the first record that clients see.

@@ -74,6 +74,9 @@ extension Partition {
         // The clock may have been set back.
         if history.open.bytes > 0 { openNoticed = min(openNoticed ?? now, now) }
         let noticed = openNoticed ?? now
+        if let uptime = observer?.eventLoop.now {
+            segmentAge.look(at: history, now: now, uptime: uptime, term: leadership.term)
+        }
         let rules = mayExpire || keepsState ? retention : Retention.never
         let log = rules.limitsBytes ? measuredHistory() : history
         guard
@@ -82,6 +85,7 @@ extension Partition {
                     for: log,
                     now: now,
                     noticed: noticed,
+                    age: segmentAge,
                     stable: lastStableOffset,
                     hasNotes: noteBytes > 0 || delays != nil || !shares.groups.isEmpty,
                     isCrowded: mayExpire && isOpenSegmentCrowded
@@ -174,7 +178,7 @@ extension Partition {
             return replica.propose(command, completion: completion)
         }
         segmentEndsUnderWay += 1
-        // No record of the segment counts as newer than this time.
+        // Timestamps in the future count as this time.
         let end = LogCommand.endSegment(time: observer?.stamp(for: time) ?? time)
         replica.propose(end) { [weak self] outcome in
             self?.segmentEndsUnderWay -= 1

@@ -113,6 +113,8 @@ public final class Partition {
     var abortedGone: (end: Offset, since: NIODeadline) = (0, .distantPast)
     /// Since when the open segment is known to have records; Unix milliseconds.
     var openNoticed: Int64?
+    /// What this leader has measured of segments whose stored times are in doubt.
+    var segmentAge = SegmentAge()
     /// Whether a command that `tend` has proposed is on its way into the log.
     var isTending = false
     /// How many ends of segments are on their way into the log.

@@ -108,6 +108,7 @@ struct Retention: Equatable, Sendable {
     /// - Parameters:
     ///   - now: Unix milliseconds.
     ///   - noticed: since when the open segment is known to have records, by this leader's clock.
+    ///   - age: how old the first segments are at least, whatever their times say.
     ///   - stable: the last stable offset: a segment with an open transaction stays.
     ///   - hasNotes: whether the open segment may have nothing but notes.
     ///   - isCrowded: whether it has so many aborted transactions that it has to be cleaned.
@@ -115,11 +116,14 @@ struct Retention: Equatable, Sendable {
         for log: LogHistory,
         now: Int64,
         noticed: Int64,
+        age: SegmentAge = SegmentAge(),
         stable: Offset = Offset(.max),
         hasNotes: Bool = false,
         isCrowded: Bool = false
     ) -> LogCommand? {
-        if let offset = offsetToKeep(log, now, stable), offset > log.start { return .trim(offset) }
+        if let offset = offsetToKeep(log, now, age, stable), offset > log.start {
+            return .trim(offset)
+        }
         guard log.open.bytes > 0 else { return nil }
         if log.open.bytes >= fullSegmentBytes || log.openCount >= recordsMax || isCrowded {
             return .endSegment(time: now)
@@ -143,12 +147,20 @@ struct Retention: Equatable, Sendable {
     }
 
     /// The first offset that must stay, as far as whole segments go.
-    private func offsetToKeep(_ log: LogHistory, _ now: Int64, _ stable: Offset) -> Offset? {
+    private func offsetToKeep(
+        _ log: LogHistory,
+        _ now: Int64,
+        _ age: SegmentAge,
+        _ stable: Offset
+    ) -> Offset? {
         if isInState { return log.ended.last { $0.end <= stable }?.end }
         var (offset, left) = (Offset?.none, log.bytes)
         for segment in log.ended {
             let isTooMuch = bytes.map { left &- segment.bytes >= $0 } ?? false
-            guard isTooMuch || isExpired(segment.newest, now), segment.end <= stable else { break }
+            let isOld =
+                isExpired(segment.newest(at: now), now)
+                || (segment.end <= age.end && age.milliseconds > milliseconds ?? .max)
+            guard isTooMuch || isOld, segment.end <= stable else { break }
             offset = segment.end
             left &-= segment.bytes
         }

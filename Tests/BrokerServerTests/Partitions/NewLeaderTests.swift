@@ -2,6 +2,7 @@ import Disk
 import Metadata
 import Model
 import NIOCore
+import RaftLog
 import RecordBatch
 import Testing
 
@@ -94,6 +95,30 @@ private final class CalmCluster: SimulatedCluster {
         partition.tend(now: now)
         #expect(!partition.tend(now: now - 10 * Self.day))
         #expect(partition.tend(now: now - 9 * Self.day))
+    }
+
+    @Test func `a clock that was behind at the end of a segment deletes nothing early`() {
+        let hour: Int64 = 3_600_000
+        let log = RetentionTests.history(segments: 1, bytes: 10, maxTimestamp: 720 * hour + 5_000)
+        let week = [ConfigEntry("retention.ms", "\(168 * hour)")]
+        for hours: Int64 in [2, 720, 888] {
+            #expect(RetentionTests.command(week, log, hours: hours) == nil)
+        }
+        #expect(RetentionTests.command(week, log, hours: 889) == .trim(100))
+    }
+
+    @Test func `segments with times in the future go when one leader has had them long enough`() {
+        let rules = Retention(TopicConfigs([ConfigEntry("retention.ms", "10000")]), place: 0)
+        var age = SegmentAge()
+        func look(second: Int64, term: Term, segments: Int) -> LogCommand? {
+            let log = RetentionTests.history(segments: segments, bytes: 10)
+            age.look(at: log, now: 0, uptime: .uptimeNanoseconds(0) + .seconds(second), term: term)
+            return rules.command(for: log, now: 0, noticed: 0, age: age)
+        }
+        #expect(look(second: 100, term: 1, segments: 1) == nil)
+        #expect(look(second: 200, term: 2, segments: 2) == nil)
+        #expect(look(second: 210, term: 2, segments: 3) == nil)
+        #expect(look(second: 211, term: 2, segments: 3) == .trim(200), "the third is younger")
     }
 
     @Test func `no record expires while the settings may be old`() throws {

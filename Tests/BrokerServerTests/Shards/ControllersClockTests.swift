@@ -202,7 +202,7 @@ import Testing
         let leads = try await broker.reference.run { broker -> [Int64] in
             guard let partition = broker.shard.table.partition("t", 0) else { return [] }
             let now = broker.unixMilliseconds
-            let segment: Int64 = partition.history.ended.last?.newest ?? 0
+            let segment: Int64 = partition.history.ended.last?.time ?? 0
             let deletion = partition.cleaningDue(keysMax: 9, now: now)?.plan.deleteRetention ?? 0
             return [segment - now, deletion, broker.shard.coordinator.unixMilliseconds - now]
         }
