@@ -35,6 +35,13 @@ import ToolSupport
         #expect(text.hasPrefix("'t' has retention.ms=20 here, but not there"))
         #expect(text.contains("only in a new copy"))
         #expect(text.hasSuffix("martlet topic alter t --config retention.ms=30"))
+        let plain = ["cleanup.policy": "delete", "retention.ms": "30"]
+        let named = ShorterRetention(topic: "t", ownThere: [:], ownHere: [:]).warning(
+            there: plain,
+            here: plain.merging(["retention.ms": "1"]) { $1 },
+            named: ["--context", "copy"]
+        )
+        #expect(named?.hasSuffix("retention.ms=30 --context copy") == true)
     }
 
     @Test func `a compacted original is compared by what is really deleted`() {

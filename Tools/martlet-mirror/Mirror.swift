@@ -126,7 +126,8 @@ struct Mirror: ToolCommand {
                     from: source,
                     to: target,
                     choice,
-                    replicationFactor: replicationFactor
+                    replicationFactor: replicationFactor,
+                    targetWords: cluster.choice
                 ),
                 groupSource: groupSource,
                 endsWhenCopied: exit

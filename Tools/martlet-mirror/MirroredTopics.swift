@@ -24,6 +24,8 @@ struct MirroredTopics {
     /// Asks there about single topics: over `source`, each question waits for a fetch.
     var settingsSource: ClusterClient
     private let target: ClusterClient
+    /// Name the cluster here in advised commands, which could else change the source.
+    private let targetWords: [String]
     private let choice: TopicChoice
     private let replicationFactor: Int16?
     /// The settings there that were dealt with, by the name and the id of the topic here.
@@ -70,11 +72,13 @@ struct MirroredTopics {
         from source: ClusterClient,
         to target: ClusterClient,
         _ choice: TopicChoice,
-        replicationFactor: Int16?
+        replicationFactor: Int16?,
+        targetWords: [String] = []
     ) {
         self.source = source
         settingsSource = source
         self.target = target
+        self.targetWords = targetWords
         self.choice = choice
         self.replicationFactor = replicationFactor
     }
@@ -389,7 +393,7 @@ struct MirroredTopics {
         }
         try await target.keepRecordsUnchanged(in: topic, own: here)
         await ShorterRetention(topic: topic, ownThere: settings, ownHere: here)
-            .warn(from: settingsSource, to: target)
+            .warn(from: settingsSource, to: target, named: targetWords)
     }
 
     /// The settings without which a change of the original's `own` ones would delete more here.
@@ -444,7 +448,9 @@ struct MirroredTopics {
             )
         }
         // The first look warns in any case.
-        if !left.isEmpty, !isFirst { await comparison.warn(from: settingsSource, to: target) }
+        if !left.isEmpty, !isFirst {
+            await comparison.warn(from: settingsSource, to: target, named: targetWords)
+        }
         return needed
     }
 

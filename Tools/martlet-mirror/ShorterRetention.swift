@@ -105,10 +105,9 @@ struct ShorterRetention {
     }
 
     /// Compares the topic in both clusters, and warns.
-    func warn(from source: ClusterClient, to target: ClusterClient) async {
-        guard let text = await warning(there: values(in: source), here: values(in: target)) else {
-            return
-        }
+    func warn(from source: ClusterClient, to target: ClusterClient, named words: [String]) async {
+        let (there, here) = await (values(in: source), values(in: target))
+        guard let text = warning(there: there, here: here, named: words) else { return }
         Terminal.say("martlet mirror: warning: \(text)")
     }
 
@@ -116,7 +115,12 @@ struct ShorterRetention {
     ///
     /// The original may have lost a setting while no mirror ran. The copy keeps it, since a person
     /// may just as well have set it here. Nor is a reset advised: this cluster may keep even less.
-    func warning(there: [String: String], here: [String: String]) -> String? {
+    /// - Parameter words: name the cluster here in the advised command.
+    func warning(
+        there: [String: String],
+        here: [String: String],
+        named words: [String] = []
+    ) -> String? {
         guard !there.isEmpty, !here.isEmpty else {
             return "the settings of '\(topic)' cannot be compared: check that it keeps as much here"
         }
@@ -130,7 +134,7 @@ struct ShorterRetention {
             ? "this cluster keeps less of '\(topic)' than the other one"
             : "'\(topic)' has \(own) here, but not there"
         // One command: a new policy without the new limits could delete records.
-        let options = needed.map { "--config \($0)" }.joined(separator: " ")
+        let options = (needed.map { "--config \($0)" } + words).joined(separator: " ")
         return """
             \(cause), so old records may be deleted as soon as they are copied. Those come \
             back only in a new copy: see martlet-operations(7). To keep as much from now on: \

@@ -115,7 +115,8 @@ struct Restore: ToolCommand {
                 commits: manifest.commits.filter { $0.topic == topic.name },
                 as: newName ?? topic.name,
                 from: folder,
-                to: client
+                to: client,
+                clusterWords: cluster.choice
             )
             let warning = """
                 martlet restore: interrupted: topic '\(newName ?? topic.name)' may lack records, \
@@ -126,7 +127,7 @@ struct Restore: ToolCommand {
                 try await saying(whenInterrupted: warning + (rest.map { "\n\($0)" } ?? "")) {
                     try await run.perform(replicationFactor: replicationFactor)
                     // Under a new name the topic is a copy, and the groups may live.
-                    if groups, newName == nil { try await run.commit(in: cluster) }
+                    if groups, newName == nil { try await run.commit() }
                 }
             } catch {
                 if let rest { Terminal.say(rest) }

@@ -32,6 +32,8 @@ final class TopicRestore: Sendable {
     private let name: String
     private let folder: BackupFolder
     private let client: ClusterClient
+    /// Name this cluster in advised commands, which could else change the one that was saved.
+    private let clusterWords: [String]
     private let state = Mutex(State())
 
     init(
@@ -39,13 +41,15 @@ final class TopicRestore: Sendable {
         commits: [BackupManifest.Commit],
         as name: String,
         from folder: BackupFolder,
-        to client: ClusterClient
+        to client: ClusterClient,
+        clusterWords: [String] = []
     ) {
         self.topic = topic
         self.commits = commits
         self.name = name
         self.folder = folder
         self.client = client
+        self.clusterWords = clusterWords
     }
 
     /// False if a setting or the offsets of a group are not as in the backup.
@@ -115,6 +119,11 @@ final class TopicRestore: Sendable {
         return false
     }
 
+    private func alterCommand(_ change: String) -> String {
+        let options = ([change] + clusterWords).joined(separator: " ")
+        return "martlet topic alter \(ShellWord.topic(name, with: options))"
+    }
+
     /// Says how the topic gets its limit back; `settings` lack what is hidden from the user.
     private func warnOfLiftedLimit(_ settings: [String: String]) {
         guard let limit = settings[Self.noSizeLimit.name] else {
@@ -123,18 +132,18 @@ final class TopicRestore: Sendable {
                 """
                 martlet restore: '\(name)' has retention.bytes=-1: this user may not read whether \
                 a limit of the cluster would delete keys. If none does, take that back: \
-                martlet topic alter \(ShellWord.topic(name, with: "--reset retention.bytes"))
+                \(alterCommand("--reset retention.bytes"))
                 """
             )
         }
-        let arguments = ShellWord.topic(name, with: "--config retention.bytes=\(limit)")
+        let command = alterCommand("--config retention.bytes=\(limit)")
         guard settings["cleanup.policy"] != nil else {
             state.withLock { $0.isWhole = false }
             return Terminal.say(
                 """
                 martlet restore: '\(name)' is without its retention.bytes: this user may not read \
                 whether the cluster compacts it. If not, set it again: \
-                martlet topic alter \(arguments)
+                \(command)
                 """
             )
         }
@@ -142,7 +151,7 @@ final class TopicRestore: Sendable {
             """
             martlet restore: warning: '\(name)' is without its retention.bytes, which could delete \
             keys before their old values are compacted away. Set it again when the topic is \
-            smaller: martlet topic alter \(arguments)
+            smaller: \(command)
             """
         )
     }
@@ -336,9 +345,7 @@ final class TopicRestore: Sendable {
     // MARK: Groups
 
     /// Commits for groups where they go on; those that have members are left to them.
-    ///
-    /// - Parameter cluster: how the user has named the cluster, for the commands that are advised.
-    func commit(in cluster: ClusterOptions) async throws {
+    func commit() async throws {
         if !topic.hasCommits, !commits.isEmpty {
             Terminal.say(
                 """
@@ -365,7 +372,7 @@ final class TopicRestore: Sendable {
             do throws(KafkaClientError) {
                 let refused = try await client.commit(offsets, toGroup: group)
                 if let (place, error) = refused.first { tell(group, "\(place): \(error)") }
-                advise(group, toTake: offsets.filter { refused[$0.key] != nil }, in: cluster)
+                advise(group, toTake: offsets.filter { refused[$0.key] != nil })
             } catch {
                 guard case .refused(let code, _) = error else {
                     Terminal.say(
@@ -376,7 +383,7 @@ final class TopicRestore: Sendable {
                 }
                 let members = "it has members; one that was killed counts until its session ends"
                 tell(group, code == .unknownMemberID ? members : "\(error)")
-                advise(group, toTake: offsets, in: cluster)
+                advise(group, toTake: offsets)
             }
         }
     }
@@ -396,15 +403,10 @@ final class TopicRestore: Sendable {
     /// Says where a group goes on.
     ///
     /// Nobody else knows: the backup has the offsets of the original.
-    private func advise(
-        _ group: String,
-        toTake offsets: [PartitionName: GroupOffset],
-        in cluster: ClusterOptions
-    ) {
+    private func advise(_ group: String, toTake offsets: [PartitionName: GroupOffset]) {
         // A reset cannot write the note that says which earlier letters still wait.
         guard group != RetriedLetters.group else { return }
-        // Without these, the command could change the group in the cluster that was saved.
-        let options = cluster.choice.map { "\($0) " }.joined()
+        let options = clusterWords.map { "\($0) " }.joined()
         for (place, next) in offsets.sorted(by: { $0.key.partition < $1.key.partition }) {
             let words = [ShellWord.of(group), "\(ShellWord.of(name))/\(place.partition)"]
             let dashes = group.hasPrefix("-") || name.hasPrefix("-") ? "-- " : ""

@@ -217,7 +217,7 @@ extension ClusterTests {
             let settings = ["cleanup.policy": "compact,delete", "retention.bytes": "1000"]
             try makeBackup(folder, settings: settings)
             let restored = try await cluster.attempt("restore", "\(folder) --as table")
-            let advice = "martlet topic alter table --config retention.bytes=1000"
+            let advice = "martlet topic alter table --config retention.bytes=1000 --bootstrap "
             try #require(restored.isSuccess, "\(restored.report)")
             #expect(restored.errors.contains(advice))
             try await eventually("the topic is compacted, and has no limit") {
