@@ -26,10 +26,13 @@ struct LogHistory: Equatable, Sendable {
         /// than the time when the segment ended.
         ///
         /// One that has come by `now` counts in full, since the clock that ended the segment may
-        /// have been behind. A producer's clock may be a minute ahead.
-        func newest(at now: Int64) -> Int64 {
+        /// have been behind.
+        /// - Parameter leeway: by how many milliseconds `now` may still be behind; a minute counts
+        ///   in any case.
+        func newest(at now: Int64, leeway: Int64 = 0) -> Int64 {
             guard maxTimestamp >= 0 else { return time }
-            return maxTimestamp - 60_000 <= now ? maxTimestamp : min(maxTimestamp, time)
+            let hasCome = maxTimestamp - max(leeway, 60_000) <= now
+            return hasCome ? maxTimestamp : min(maxTimestamp, time)
         }
     }
 

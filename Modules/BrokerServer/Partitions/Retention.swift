@@ -158,7 +158,7 @@ struct Retention: Equatable, Sendable {
         for segment in log.ended {
             let isTooMuch = bytes.map { left &- segment.bytes >= $0 } ?? false
             let isOld =
-                isExpired(segment.newest(at: now), now)
+                isExpired(segment.newest(at: now, leeway: milliseconds ?? 0), now)
                 || (segment.end <= age.end && age.milliseconds > milliseconds ?? .max)
             guard isTooMuch || isOld, segment.end <= stable else { break }
             offset = segment.end

@@ -107,6 +107,14 @@ extension Shard {
         shared.limits.controllersClock.raised(time, uptime: uptime)
     }
 
+    /// Corrects a time of this machine: to that of most brokers, or in doubt to the earliest.
+    func cautiousTime(for own: Int64) -> Int64 {
+        let earliest = min(own, retentionTime ?? own)
+        return canOutvoteOneClock ? stamp(for: earliest) : earliest
+    }
+
+    private var canOutvoteOneClock: Bool { shared.metadata.onlineBrokers.count >= 3 }
+
     /// Begins to wait for the controllers' time, and for the changes that this broker has missed.
     func awaitControllers() {
         shared.limits.mayHaveOldSettings = true
@@ -118,7 +126,7 @@ extension Shard {
         let seconds = shared.limits.controllersClock.note(
             time,
             brokers: brokers,
-            areMany: shared.metadata.onlineBrokers.count >= 3,
+            areMany: canOutvoteOneClock,
             unix: unixMilliseconds,
             uptime: uptime
         )

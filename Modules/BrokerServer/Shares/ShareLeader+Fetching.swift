@@ -291,8 +291,8 @@ extension ShareLeader {
         case .byDuration(let milliseconds):
             reading.insert(group)
             // What the group skips now it never gets, so one wrong clock must not decide that.
-            let now = min(service.now.unix, service.shard?.retentionTime ?? .max)
-            let time = max(0, (service.shard?.stamp(for: now) ?? now) - milliseconds)
+            let now = service.shard?.cautiousTime(for: service.now.unix) ?? service.now.unix
+            let time = max(0, now - milliseconds)
             findInTurn(time) { [self] finding in
                 reading.remove(group)
                 switch finding {

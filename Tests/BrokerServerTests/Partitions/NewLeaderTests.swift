@@ -101,7 +101,7 @@ private final class CalmCluster: SimulatedCluster {
         let hour: Int64 = 3_600_000
         let log = RetentionTests.history(segments: 1, bytes: 10, maxTimestamp: 720 * hour + 5_000)
         let week = [ConfigEntry("retention.ms", "\(168 * hour)")]
-        for hours: Int64 in [2, 720, 888] {
+        for hours: Int64 in [2, 600, 720, 888] {
             #expect(RetentionTests.command(week, log, hours: hours) == nil)
         }
         #expect(RetentionTests.command(week, log, hours: 889) == .trim(100))

@@ -148,8 +148,8 @@ import Testing
         try await broker.stop()
     }
 
-    @Test(arguments: [(-1, -1), (1, 1), (-1, 0), (1, 0)] as [(Int64, Int64)])
-    func `one wrong clock does not move the start of a share group`(
+    @Test(arguments: [(-1, -1), (0, -1), (1, 0)] as [(Int64, Int64)])
+    func `a clock that is ahead does not move the start of a share group`(
         controller: Int64,
         brokers: Int64
     ) async throws {
