@@ -75,6 +75,19 @@ extension ClusterController {
         return brokersClock.map { $0 + uptime } ?? -1
     }
 
+    /// The time on which more than half of the online brokers agree; nil if there is none.
+    ///
+    /// A broker that is not online is told none: a single wrong clock could outvote it.
+    func agreedMilliseconds(for broker: BrokerID) -> Int64? {
+        let online = store.metadata.onlineBrokers
+        guard online.contains(where: { $0.id == broker }), let middle = brokersClock else {
+            return nil
+        }
+        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }
+        let votes = heard.count { abs($0 - middle) <= Self.clockTolerance }
+        return 2 * votes > online.count ? middle + uptime : nil
+    }
+
     /// Asks the other controllers from time to time how their machines are.
     func watchMachines() {
         guard let next = leaderState?.machines.nextLook, clock.now >= next else { return }
@@ -265,7 +278,7 @@ extension ClusterController {
             what:
                 "the clock of \(daemon) is \((abs(lead) + 500) / 1_000) s \(direction) the others",
             advice: "Compare the machines with timedatectl, and set the wrong one right. Until "
-                + "then delayed messages come too early or too late, and old records may be kept."
+                + "then delayed messages may come too early or late, and old records may be kept."
                 + " Some of that lasts longer: see \"clock\" in martlet-operations(7)."
         )
     }

@@ -449,7 +449,7 @@ import Testing
         // Broker 1 shares its machine with the controller.
         let wrong = world.clock.unixMilliseconds
         let right = wrong - 864_000_000
-        var told: [Int64?] = []
+        var told: [BrokerHeartbeatResponse] = []
         for (id, time) in [(1, wrong), (2, right), (3, right), (1, wrong)] as [(BrokerID, Int64)] {
             let beat = BrokerHeartbeatRequest(
                 session: session(1),
@@ -458,9 +458,10 @@ import Testing
                 featureLevel: FeatureLevel.newest,
                 unixMilliseconds: time
             )
-            told.append(try await world.controller.heartbeat(beat, of: id).brokersMilliseconds)
+            told.append(try await world.controller.heartbeat(beat, of: id))
         }
-        #expect(told == [-1, right, right, right])
+        #expect(told.map(\.brokersMilliseconds) == [-1, right, right, right])
+        #expect(told.map(\.agreedMilliseconds) == [nil, nil, right, right])
         let troubles = try await world.controller.describeControllers().troubles?.map(\.what)
         let daemons = ["controller 1", "broker 1"]
         #expect(troubles == daemons.map { "the clock of \($0) is 864000 s ahead of the others" })

@@ -163,6 +163,7 @@ extension ControllerLink {
                 // An older leader tells no time.
                 let time = answer.unixMilliseconds ?? broker.shard.unixMilliseconds
                 broker.shard.compareClock(with: time, ofBrokers: answer.brokersMilliseconds)
+                if let agreed = answer.agreedMilliseconds { broker.shard.noteClusterTime(agreed) }
                 if request.metadataVersion < answer.metadataVersion {
                     broker.pullMetadata()
                 } else {

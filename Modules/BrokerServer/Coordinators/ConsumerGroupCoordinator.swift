@@ -95,7 +95,7 @@ final class ConsumerGroupCoordinator {
                 clock: { [unowned shard] in
                     CoordinatorTime(
                         uptime: .now(),
-                        unixMilliseconds: shard.stampTime,
+                        unixMilliseconds: shard.clusterTime,
                         retentionTime: shard.retentionTime
                     )
                 },

@@ -55,8 +55,8 @@ final class DelayService {
     var partitions: [RaftGroupID: Partition] = [:]
     /// Whether the broker is shutting down: no held message is written any more.
     private(set) var isStopped = false
-    /// The time in Unix milliseconds; tests have their own.
-    var now: () -> Int64 = { Int64(Date.now.timeIntervalSince1970 * 1_000) }
+    /// The cluster's time in Unix milliseconds; tests have their own.
+    var now: () -> Int64
     private let settings: DelaySettings
     private let limits: SharedLimits
     private let logger: Logger
@@ -84,6 +84,7 @@ final class DelayService {
 
     init(_ shard: Shard) {
         eventLoop = shard.eventLoop
+        now = { [weak shard] in shard?.clusterTime ?? 0 }
         metrics = DelayMetrics(shard.metrics.registry)
         checkBudget = TurnBudget(shard.nextTurn, stepsMax: 1_000)
         readBudget = TurnBudget(shard.nextTurn, stepsMax: 8_000)

@@ -64,7 +64,7 @@ final class RecordWriter {
         // Compaction would drop a record without a key.
         let needsKeys = broker.metadata.cluster.configs(of: info).isCompacted
         var builder = RecordBatchBuilder()
-        let now = broker.shard.stampTime
+        let now = broker.shard.clusterTime
         for record in records {
             builder.append(
                 key: record.key ?? (needsKeys ? Self.key(ofLetter: record) : nil),

@@ -92,7 +92,7 @@ enum DeleteRecordsHandler {
             )
         }
         if partition.keepsState {
-            partition.replaceRecordsByState(now: broker.shard.unixMilliseconds, completion: done)
+            partition.replaceRecordsByState(now: broker.shard.clusterTime, completion: done)
         } else {
             partition.deleteRecords(before: offset, completion: done)
         }

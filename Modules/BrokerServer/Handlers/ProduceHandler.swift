@@ -218,7 +218,7 @@ private struct PartitionProduce {
                 return produces.fail(part, refusal)
             }
             if partition.recordRules.usesAppendTime, admitted.held?.records.isAll != true {
-                (batch.maxTimestamp, batch.isAppendTime) = (broker.shard.stampTime, true)
+                (batch.maxTimestamp, batch.isAppendTime) = (broker.shard.clusterTime, true)
             }
             if bytesMade > 0 { ProduceTable.reserve(bytesMade, of: connection, broker.shard) }
             let ticket = produces.appending(

@@ -79,7 +79,7 @@ enum TransactionListHandlers {
     ) throws(KafkaCodecError) {
         let body = try ListTransactionsRequest(reading: &reader, version: request.version)
         let access = request.access
-        let now = broker.shard.stampTime
+        let now = broker.shard.clusterTime
         broker.askAll { broker, answer in
             answer(broker.transactions.listing)
         } then: { listings in

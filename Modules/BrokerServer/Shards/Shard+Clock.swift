@@ -8,16 +8,11 @@ import Synchronization
 /// must not delete what was just written: so both clocks have to agree that it is old. The
 /// controller leader often runs on a broker's machine, so most brokers have to agree as well.
 ///
-/// A clock that is days behind must not make new things look old to the next leader: so a time that
-/// is stored is not far behind the one that most clocks show.
-///
 /// - Thread: any.
 final class ControllersClock: Sendable {
     /// Their Unix time less this machine's uptime, in milliseconds; `unknown` before they told it.
     private let difference = Atomic(unknown)
     private static let unknown = Int64.max
-    /// The same for the time that most clocks have reached.
-    private let reached = Atomic(unknown)
     private let isAwaited = Atomic(false)
     /// The uptime in milliseconds from which their time counts without that of most brokers.
     private let waitEnd = Atomic(unknown)
@@ -37,24 +32,11 @@ final class ControllersClock: Sendable {
     /// - Parameters:
     ///   - time: theirs, in Unix milliseconds.
     ///   - brokers: that of most brokers, as in `BrokerHeartbeatResponse`.
-    ///   - areMany: whether there are enough brokers to outvote one wrong clock.
     ///   - unix: this machine's.
     /// - Returns: the difference in seconds once it is too large, 0 when that is over, else nil.
-    func note(
-        _ time: Int64,
-        brokers: Int64? = nil,
-        areMany: Bool = false,
-        unix: Int64,
-        uptime: Int64
-    ) -> Int64? {
+    func note(_ time: Int64, brokers: Int64? = nil, unix: Int64, uptime: Int64) -> Int64? {
         // Years that no clock shows would overflow.
-        let possible: Range<Int64> = 0..<1 << 50
-        guard possible.contains(time) else { return nil }
-        if possible.contains(brokers ?? time) {
-            // One clock that is ahead must not move the times of others.
-            let middle = [unix, time, brokers ?? unix].sorted()[1]
-            reached.store((areMany ? brokers ?? middle : middle) - uptime, ordering: .relaxed)
-        }
+        guard (0..<1 << 50).contains(time) else { return nil }
         let agreed = min(time, brokers ?? time)
         // Until a new leader has heard enough brokers, what was told before still counts.
         if agreed >= 0 {
@@ -82,12 +64,6 @@ final class ControllersClock: Sendable {
         }
         return isAwaited.load(ordering: .relaxed) ? nil : unix
     }
-
-    /// A time as it may be stored: no more than `tolerance` behind the time of the cluster.
-    func raised(_ time: Int64, uptime: Int64) -> Int64 {
-        let reached = reached.load(ordering: .relaxed)
-        return reached == Self.unknown ? time : max(time, uptime + reached - Self.tolerance)
-    }
 }
 
 extension Shard {
@@ -99,12 +75,19 @@ extension Shard {
         return shared.limits.controllersClock.earlier(unix: unixMilliseconds, uptime: uptime)
     }
 
-    /// The time that is stored with things whose age counts later, in Unix milliseconds.
-    var stampTime: Int64 { stamp(for: unixMilliseconds) }
+    /// The time that is stored, and by which messages are due; Unix milliseconds.
+    var clusterTime: Int64 {
+        shared.limits.clusterClock.time(unix: unixMilliseconds, uptime: uptime)
+    }
+
+    /// Learns on which time most brokers agree.
+    func noteClusterTime(_ time: Int64) {
+        shared.limits.clusterClock.note(time, unix: unixMilliseconds, uptime: uptime)
+    }
 
     /// What is stored in the place of a time that was just read from a clock.
     func stamp(for time: Int64) -> Int64 {
-        shared.limits.controllersClock.raised(time, uptime: uptime)
+        shared.limits.clusterClock.raised(time, uptime: uptime)
     }
 
     /// Corrects a time of this machine: to that of most brokers, or in doubt to the earliest.
@@ -126,7 +109,6 @@ extension Shard {
         let seconds = shared.limits.controllersClock.note(
             time,
             brokers: brokers,
-            areMany: canOutvoteOneClock,
             unix: unixMilliseconds,
             uptime: uptime
         )

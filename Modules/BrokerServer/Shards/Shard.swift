@@ -368,7 +368,7 @@ extension Shard {
 
     /// The segment that grows is large enough with what is on its way into the log.
     func segmentIsFull(of partition: Partition) {
-        if mayTrimLogs { partition.endSegment(now: unixMilliseconds) }
+        if mayTrimLogs { partition.endSegment(now: clusterTime) }
     }
 
     /// The log would reach its size limit even without its oldest segment.

@@ -21,6 +21,8 @@ public final class SharedLimits: Sendable {
     let cleaningTurns = Mutex(CleaningTurns())
     /// What the controllers' clock says of this machine's.
     let controllersClock = ControllersClock()
+    /// The time on which most brokers agree.
+    let clusterClock = ClusterClock()
     /// How many partitions the fetch sessions of all clients hold.
     let sessionPartitions = Atomic(0)
     /// How many partitions their share sessions hold.

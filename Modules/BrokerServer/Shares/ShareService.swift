@@ -56,7 +56,7 @@ final class ShareService {
 
     init(_ shard: Shard) {
         (self.shard, eventLoop, logger) = (shard, shard.eventLoop, shard.logger)
-        unixClock = { [weak shard] in shard?.unixMilliseconds ?? 0 }
+        unixClock = { [weak shard] in shard?.clusterTime ?? 0 }
         uptimeClock = { [eventLoop] in Int64(eventLoop.now.uptimeNanoseconds / 1_000_000) }
         counters = Dictionary(
             uniqueKeysWithValues: ShareEvent.allCases.map {

@@ -60,7 +60,7 @@ extension Partition {
                 abortsOfUsers.note(user, at: highWatermark)
             }
             lateBatches.end(marker)
-            let batch = marker.batch(time: produces.shard.stampTime)
+            let batch = marker.batch(time: produces.shard.clusterTime)
             appendOwn(batch) { completion($0.kafkaError) }
         }
     }

@@ -50,7 +50,7 @@ final class TransactionCoordinator {
                 clock: { [unowned shard] in
                     CoordinatorTime(
                         uptime: shard.eventLoop.now,
-                        unixMilliseconds: shard.stampTime,
+                        unixMilliseconds: shard.clusterTime,
                         retentionTime: shard.retentionTime
                     )
                 },

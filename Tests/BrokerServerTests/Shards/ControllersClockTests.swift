@@ -69,27 +69,6 @@ import Testing
         }
     }
 
-    @Test func `a time that is stored is not far behind that of most brokers`() {
-        let (clock, wrong) = (ControllersClock(), now - tenDays)
-        #expect(clock.raised(wrong, uptime: 0) == wrong, "nothing else is known")
-        for (leader, brokers) in [(wrong, now), (now + tenDays, now), (wrong, -1), (wrong, .max)] {
-            _ = clock.note(leader, brokers: brokers, areMany: true, unix: wrong, uptime: 0)
-            #expect(clock.raised(wrong, uptime: 1_000) == now - 59_000)
-            #expect(clock.raised(now, uptime: 1_000) == now)
-        }
-    }
-
-    @Test func `with few brokers one wrong clock moves no time that is stored`() {
-        let clock = ControllersClock()
-        for wrong in [now - tenDays, now + tenDays] {
-            let others: [(Int64, Int64?)] = [(wrong, now), (now, wrong), (wrong, nil)]
-            for (leader, brokers) in others {
-                _ = clock.note(leader, brokers: brokers, unix: now, uptime: 0)
-                #expect(clock.raised(0, uptime: 0) == now - 60_000)
-            }
-        }
-    }
-
     // MARK: A whole broker
 
     /// A broker that was told the others' time, and has then ended a segment of a compacted topic.
@@ -101,6 +80,7 @@ import Testing
         let time = try await broker.reference.run { broker in
             let time = broker.unixMilliseconds + lead
             broker.shard.compareClock(with: time, ofBrokers: time)
+            broker.shard.noteClusterTime(time)
             return time
         }
         let client = try await broker.client()
@@ -186,7 +166,7 @@ import Testing
         manual.createTopic("t")
         let partition = try #require(manual.broker.shard.table.partition("t", 0))
         let time = manual.broker.unixMilliseconds + tenDays
-        manual.broker.shard.compareClock(with: time, ofBrokers: time)
+        manual.broker.shard.noteClusterTime(time)
         partition.endTransaction(
             TransactionMarker(producerID: 1, producerEpoch: 0, coordinatorEpoch: 1, isCommit: true)
         ) { _ in }
