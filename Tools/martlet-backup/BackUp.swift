@@ -18,6 +18,8 @@ struct BackUp: ToolCommand {
             wait (delayed ones, retries, half messages) and how far share groups are: the backup \
             names the topics and groups that this concerns. If a transaction stays open for 5 \
             seconds, its partitions are copied up to its first record, and the backup says so. \
+            To get whole transactions, it waits up to 5 seconds for a moment in which none is \
+            open, and warns if none comes. \
             A partition without a leader is named and left out; the status is then 1.
 
             Run it again with the same folder to add what has come since. An interrupted run is \
@@ -68,7 +70,9 @@ struct BackUp: ToolCommand {
                     if let deletion = await run.deletion(behind: error) { throw deletion }
                     throw error
                 }
+                run.tellOfDividedTransactions()
                 run.showResult()
+                try run.requireNoneDeletedWithGaps()
             }
         } catch let error as BackupError {
             throw ToolFailure(

@@ -21,6 +21,14 @@ extension BackupRun {
             guard !left.isEmpty else { return }
             let deleted = state.withLock { $0.topics }.subtracting(left)
             if !deleted.isEmpty { try copyCommits(of: deleted) }
+            for name in deleted.sorted() {
+                Terminal.say(
+                    """
+                    martlet backup: warning: '\(name)' was deleted after it was copied. The other \
+                    topics get newer records, whose transactions may lack their part in it
+                    """
+                )
+            }
             try await prepare(Array(left))
             try await copyRecords()
             try requireAllPartitions()
@@ -53,19 +61,23 @@ extension BackupRun {
             let thinned = topic.partitions.filter {
                 gapless[PartitionName(topic.name, $0.id)] ?? .max < $0.end
             }
-            guard !thinned.isEmpty, await mayBeCompacted(topic.name) else { continue }
+            guard !thinned.isEmpty, await mayBeCompacted(topic) else { continue }
             for one in thinned { copied[PartitionName(topic.name, one.id)] = one.next }
         }
         guard !copied.isEmpty else { return [] }
         let left = try await topicsLeft()
+        let deleted = Set(copied.keys.map(\.topic)).subtracting(left)
+        state.withLock { $0.deletedWithGaps.formUnion(deleted) }
         let names = copied.keys.filter { left.contains($0.topic) }
         let stable = await client.lastStableOffsets(of: names)
         // One that does not answer may have grown.
         return Set(names.filter { stable[$0] ?? .max > copied[$0] ?? 0 }.map(\.topic))
     }
 
-    private func mayBeCompacted(_ topic: String) async -> Bool {
-        let configs = try? await client.configs(ofTopic: topic)
+    private func mayBeCompacted(_ topic: BackupManifest.Topic) async -> Bool {
+        // Its name may be that of another topic by now.
+        if topic.settings["cleanup.policy"]?.contains("compact") == true { return true }
+        let configs = try? await client.configs(ofTopic: topic.name)
         return configs?.first { $0.name == "cleanup.policy" }?.value?.contains("compact") != false
     }
 }

@@ -3,6 +3,27 @@ import Synchronization
 import ToolSupport
 
 extension BackupRun {
+    /// Throws if another topic has got the name of one: the ends may be those of the new one.
+    func refuseReplaced(_ topics: [TopicDescription]) async throws {
+        let ids = Dictionary(topics.map { ($0.name, $0.id) }) { $1 }
+        for topic in try await client.describe(topics: ids.keys.sorted()).topics
+        where topic.replaces(ids[topic.name]) {
+            throw KafkaClientError.replaced(topic.name)
+        }
+    }
+
+    /// Fails a run that has saved all it can, if a deleted topic may lack keys for good.
+    func requireNoneDeletedWithGaps() throws {
+        let names = state.withLock { $0.deletedWithGaps }.sorted().map { "'\($0)'" }
+        guard !names.isEmpty else { return }
+        throw ToolFailure(
+            .refused,
+            "deleted during the backup: \(names.joined(separator: ", ")); keys that got new "
+                + "values since the run began may be missing",
+            advice: "What was copied can be restored. The other topics are saved."
+        )
+    }
+
     /// What to tell of a failure if a topic of the run is gone; nil if none is known to be.
     func deletion(behind error: KafkaClientError) async -> ToolFailure? {
         switch error {

@@ -26,13 +26,14 @@ final class BackupRun: Sendable {
         var bytes = 0
         /// Up to where the last pass has found a record at each offset.
         var gaplessEnds: [PartitionName: Int64] = [:]
+        /// The topics whose ends in the last pass may lie within a transaction.
+        var busyTopics: Set<String> = []
+        /// The topics that were deleted before the gaps of compaction were made up for.
+        var deletedWithGaps: Set<String> = []
     }
 
     /// How many partitions are read at once; each has a file open.
     private static let partitionsAtOnce = 32
-
-    /// How long transactions have to end that are open when the backup begins.
-    private static let transactionPatience = Duration.seconds(5)
 
     let client: ClusterClient
     private let folder: BackupFolder
@@ -81,8 +82,10 @@ final class BackupRun: Sendable {
         let chosen = Set(topics.map(\.name))
         let noted = state.withLock { $0.manifest.commits }
         let groups = Set(noted.filter { chosen.contains($0.topic) }.map(\.group))
-        let (commits, latest) = try await client.commitsAndEnds(of: partitions, knownGroups: groups)
-        let ends = try await ends(latest.mapValues(\.offset), of: partitions, from: starts)
+        let moment = try await momentBetweenTransactions(in: partitions, knownGroups: groups)
+        let latest = moment.ends
+        let ends = try await ends(at: moment, of: partitions, from: starts)
+        try await refuseReplaced(topics)
         let settings = try await client.ownConfigs(ofTopics: topics.map(\.name))
         var manifest = state.withLock { $0.manifest }
         let id = cluster.clusterID ?? ""
@@ -110,7 +113,8 @@ final class BackupRun: Sendable {
         try folder.save(manifest)
         state.withLock {
             $0.manifest = manifest
-            $0.commits = commits
+            $0.commits = moment.commits
+            $0.busyTopics = Set(moment.busy.map(\.topic))
             $0.missedCount = all.count - partitions.count
             for topic in topics { $0.ids[topic.name] = topic.id }
             $0.topics = chosen
@@ -127,32 +131,6 @@ final class BackupRun: Sendable {
             Terminal.say("martlet backup: \(error)")
             return found
         }
-    }
-
-    /// Up to where partitions are copied: their present ends, unless a transaction stays open.
-    private func ends(
-        _ latest: [PartitionName: Int64],
-        of partitions: [PartitionName],
-        from starts: [PartitionName: Int64]
-    ) async throws -> [PartitionName: Int64] {
-        var ends = latest
-        let deadline = ContinuousClock.now + Self.transactionPatience
-        var open = await client.lastStableOffsets(of: partitions).filter { $1 < ends[$0] ?? 0 }
-        while !open.isEmpty, .now < deadline {
-            try await Task.sleep(for: .milliseconds(100))
-            open.merge(await client.lastStableOffsets(of: Array(open.keys))) { $1 }
-            open = open.filter { $1 < ends[$0] ?? 0 }
-        }
-        for name in partitions {
-            guard let stable = open[name] else { continue }
-            let end = max(stable, starts[name] ?? 0)
-            ends[name] = end
-            Terminal.say(
-                "martlet backup: \(name) is copied up to offset \(end), because a transaction is "
-                    + "open there; see `martlet txn list`. The next backup adds the rest"
-            )
-        }
-        return ends
     }
 
     /// What the backup has of a topic; nothing yet for a new one.
@@ -474,6 +452,15 @@ final class BackupRun: Sendable {
                 + "'\(folder.path)'; \(Words.bytes(bytes)) new"
         )
         for reason in manifest.lacks { print("  \(reason)") }
+        guard !manifest.lacks.isEmpty else { return }
+        // No failure: for a deleted topic, all later runs would fail and hide real trouble.
+        Terminal.say(
+            """
+            martlet backup: warning: an earlier run has left other topics in '\(folder.path)' \
+            that are not whole. Back them up again. If they are deleted, a restore needs \
+            --partial, or the names of the whole topics
+            """
+        )
     }
 }
 

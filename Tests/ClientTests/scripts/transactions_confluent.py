@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
@@ -203,13 +204,28 @@ def backup(bootstrap, topic, tools):
     write(client, topic, records(2, "second"))
     said = verb("backup", topic, "--to", topic)
     expect("up to offset 4, because a transaction is open" in said, f"the backup says {said!r}")
+    expect("may have only a part" in said, f"the backup says {said!r}")
     verb("restore", topic, "--as", f"{topic}-early")
     reads(bootstrap, f"{topic}-early", records(3, "first"))
     client.commit_transaction(PATIENCE)
     ends(bootstrap, topic, "read_committed", 7)
-    verb("backup", topic, "--to", topic)
+    said = verb("backup", topic, "--to", topic)
+    expect("transaction" not in said, f"the backup of a quiet topic says {said!r}")
     verb("restore", topic, "--as", f"{topic}-late")
     reads(bootstrap, f"{topic}-late", records(3, "first") + records(2, "second"))
+
+    # A transaction that goes on writing while a backup begins is whole, or the backup warns.
+    client.begin_transaction()
+    third = records(200, "third")
+    write(client, topic, third[:1])
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(verb, "backup", topic, "--to", topic)
+        for item in third[1:]:
+            write(client, topic, [item])
+        client.commit_transaction(PATIENCE)
+    if "may have only a part" not in running.result():
+        verb("restore", topic, "--as", f"{topic}-busy")
+        equal(end(bootstrap, f"{topic}-busy", "read_committed"), 205, "the restored records")
 
 
 def offsets(bootstrap, topic):

@@ -4,6 +4,7 @@ import Disk
 import KafkaClient
 import Model
 import Testing
+import ToolSupport
 
 @testable import BackupVerb
 
@@ -47,6 +48,7 @@ extension ClusterTests {
                 #expect(try folder.manifest().commits.map(\.group) == ["stays"])
                 #expect(try !folder.manifest().lacks.isEmpty)
                 try run.copyCommits()
+                try run.requireNoneDeletedWithGaps()
                 await client.close()
                 try await cluster.succeed("restore", "\(folder.path) t --as copy")
                 #expect(try await cluster.succeed("consume", "copy -e") == "new\n")
@@ -54,6 +56,36 @@ extension ClusterTests {
                 try await cluster.succeed("restore", "\(folder.path) rows --as later")
                 #expect(try await cluster.succeed("consume", "later -e") == "1\n2\n")
                 #expect(try folder.manifest().lacks.isEmpty)
+            }
+        }
+
+        @Test func `a run fails if a topic is deleted before its new values are copied`()
+            async throws
+        {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("backup-gaps-deleted", shape) { cluster in
+                try await eventually("the cluster takes the policy") {
+                    let options = "--partitions 1 --config cleanup.policy=compact,delete"
+                    return try await cluster.attempt("topic", "create t \(options)").isSuccess
+                }
+                try await cluster.succeed("produce", "t --key-separator =", input: "k=old\n")
+                let addresses = [Address(cluster.bootstrap)].compactMap(\.self)
+                let client = ClusterClient(bootstrap: addresses)
+                let folder = BackupFolder("\(cluster.directory)/files")
+                try folder.lock().release()
+                let run = try BackupRun(client, folder)
+                try await run.prepare(["t"])
+                try await cluster.succeed("produce", "t --key-separator =", input: "k=new\n")
+                try await cluster.succeed("topic", "trim t --partition 0 --before 1 --yes")
+                try await run.copyRecords()
+                try await cluster.succeed("topic", "delete t --yes")
+                try await eventually("the broker has forgotten the topic") {
+                    try await client.describe(topics: nil).topics.allSatisfy { $0.name != "t" }
+                }
+                try await run.followCompaction()
+                #expect(throws: ToolFailure.self) { try run.requireNoneDeletedWithGaps() }
+                await client.close()
             }
         }
     }

@@ -27,7 +27,8 @@ extension ClusterTests {
                 let backup = try BackupRun(client, folder)
                 try await backup.prepare(["t", "r"])
                 #expect(await backup.deletion(behind: .timedOut("a fetch")) == nil)
-                let id = try await client.describe(topics: ["r"]).topics.first?.id
+                let old = try await client.describe(topics: ["r"]).topics
+                let id = old.first?.id
                 try await cluster.succeed("topic", "delete r --yes")
                 try await cluster.succeed("topic", "create r --partitions 1")
                 try await eventually("the broker knows the new topic") {
@@ -35,6 +36,9 @@ extension ClusterTests {
                 }
                 await #expect(throws: KafkaClientError.replaced("r")) {
                     try await restore.writeRecords(expired: 0..<0)
+                }
+                await #expect(throws: KafkaClientError.replaced("r")) {
+                    try await backup.refuseReplaced(old)
                 }
                 #expect(try await cluster.succeed("consume", "r -e") == "")
                 let failure = await backup.deletion(behind: .timedOut("a fetch"))

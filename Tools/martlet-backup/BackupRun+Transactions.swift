@@ -1,0 +1,120 @@
+import KafkaClient
+import Model
+import RecordBatch
+import Synchronization
+import ToolSupport
+
+// Logs do not tell which records of different partitions are of one transaction, and where
+// transactions overlap, no ends keep them all whole. So a run looks for a moment without any.
+extension BackupRun {
+    /// How long a run looks for that moment, and how long an open transaction has to end.
+    private static let transactionPatience = Duration.seconds(5)
+
+    /// What groups had committed, and where partitions ended just after that.
+    struct Moment {
+        var commits: Result<GroupCommits, KafkaClientError>
+        var ends: [PartitionName: LogMark]
+        /// Partitions in which a transaction may have been under way; empty only if none was.
+        var busy: [PartitionName]
+        /// A transaction that is still open before these ends has had its time.
+        var overdue: [PartitionName: LogMark] = [:]
+    }
+
+    /// A moment whose ends divide no transaction; the last one tried if none comes in time.
+    func momentBetweenTransactions(
+        in partitions: [PartitionName],
+        knownGroups groups: Set<String>
+    ) async throws -> Moment {
+        var moment = try await look(at: partitions, groups)
+        let (first, deadline) = (moment.ends, ContinuousClock.now + Self.transactionPatience)
+        while !moment.busy.isEmpty, .now < deadline {
+            try await Task.sleep(for: .milliseconds(10))
+            moment = try await look(at: partitions, groups)
+        }
+        if !moment.busy.isEmpty { moment.overdue = first }
+        return moment
+    }
+
+    /// Asks for all stable offsets, and only then for the ends.
+    ///
+    /// A transaction with a record before a stable offset had ended by then, so all its records
+    /// lie before the ends. Only one with a record between the two can be divided.
+    private func look(at partitions: [PartitionName], _ groups: Set<String>) async throws -> Moment
+    {
+        // Anew each time: with older offsets, a restored program would do more work twice.
+        let commits = try await client.commitsAndEnds(of: [], knownGroups: groups).commits
+        let stable = await client.lastStableOffsets(of: partitions)
+        let ends = try await client.ends(of: partitions)
+        var between: [PartitionName: Range<Int64>] = [:]
+        var busy: [PartitionName] = []
+        for (name, end) in ends where stable[name] != end.offset {
+            if let first = stable[name], first < end.offset {
+                between[name] = first..<end.offset
+            } else {
+                busy.append(name)
+            }
+        }
+        busy += await withTransactions(between)
+        return Moment(commits: commits, ends: ends, busy: busy)
+    }
+
+    /// Partitions whose ranges may have records of transactions; empty only if none has.
+    private func withTransactions(_ ranges: [PartitionName: Range<Int64>]) async -> [PartitionName]
+    {
+        let stable = await client.lastStableOffsets(of: Array(ranges.keys))
+        let open = ranges.filter { stable[$0.key] ?? 0 < $0.value.upperBound }
+        guard open.isEmpty else { return Array(open.keys) }
+        struct Found: Error { let partition: PartitionName }
+        do {
+            try await client.read(ranges, isCommittedOnly: true) { batch in
+                if batch.hasRecords, batch.header.attributes.contains(.transactional) {
+                    throw Found(partition: batch.partition)
+                }
+            }
+            return []
+        } catch let found as Found {
+            return [found.partition]
+        } catch {
+            return Array(ranges.keys)
+        }
+    }
+
+    /// Up to where partitions are copied: their present ends, unless a transaction stays open.
+    func ends(
+        at moment: Moment,
+        of partitions: [PartitionName],
+        from starts: [PartitionName: Int64]
+    ) async throws -> [PartitionName: Int64] {
+        var ends = moment.ends.mapValues(\.offset)
+        guard !moment.busy.isEmpty else { return ends }
+        let deadline = ContinuousClock.now + Self.transactionPatience
+        var open = await client.lastStableOffsets(of: partitions).filter { $1 < ends[$0] ?? 0 }
+        while open.contains(where: { $1 >= moment.overdue[$0]?.offset ?? 0 }), .now < deadline {
+            try await Task.sleep(for: .milliseconds(100))
+            open.merge(await client.lastStableOffsets(of: Array(open.keys))) { $1 }
+            open = open.filter { $1 < ends[$0] ?? 0 }
+        }
+        for name in partitions {
+            guard let stable = open[name] else { continue }
+            let end = max(stable, starts[name] ?? 0)
+            ends[name] = end
+            Terminal.say(
+                "martlet backup: \(name) is copied up to offset \(end), because a transaction is "
+                    + "open there; see `martlet txn list`. The next backup adds the rest"
+            )
+        }
+        return ends
+    }
+
+    /// Warns if the last pass has found no moment between transactions.
+    func tellOfDividedTransactions() {
+        guard let topic = state.withLock({ $0.busyTopics.min() }) else { return }
+        Terminal.say(
+            """
+            martlet backup: warning: no moment was found without an open transaction, as in \
+            '\(topic)', so the backup may have only a part of some that were committed. Run it \
+            again, best while their programs pause: a run without this warning makes them whole
+            """
+        )
+    }
+}
