@@ -5,8 +5,10 @@ import Glibc
 /// The terminal, as far as the tools care.
 public enum Terminal {
     /// Writes a line to stderr, with escapes for what would steer a terminal.
+    ///
+    /// Commands in it name the cluster: see ``AdvisedCommands``.
     public static func say(_ line: String) {
-        write(printable(lines: line) + "\n", to: STDERR_FILENO)
+        write(printable(lines: AdvisedCommands.naming(in: line)) + "\n", to: STDERR_FILENO)
     }
 
     /// Writes text to stdout at once, past any buffer.

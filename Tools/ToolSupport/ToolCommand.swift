@@ -58,11 +58,27 @@ public struct Verb: Sendable {
 public protocol ToolCommand: AsyncParsableCommand {
     /// Does the work; a `KafkaClientError` or `ToolFailure` that is thrown is explained.
     func perform() async throws
+
+    /// The shell words that are put into the commands which it advises.
+    var advisedCluster: [String] { get }
 }
 
 extension ToolCommand {
+    /// Those of its ``ClusterOptions``, which are looked for so that verbs need not name them.
+    public var advisedCluster: [String] {
+        let all = Mirror(reflecting: self).children.map(\.value)
+        let options = all.compactMap { $0 as? OptionGroup<ClusterOptions> }
+        return options.first?.wrappedValue.choice ?? []
+    }
+
     /// Does the work and turns failures into words on stderr and an exit code.
     public func run() async throws {
+        try await AdvisedCommands.$clusterWords.withValue(advisedCluster) {
+            try await performAndExplain()
+        }
+    }
+
+    private func performAndExplain() async throws {
         do {
             try await perform()
             try Terminal.finishPrinting()

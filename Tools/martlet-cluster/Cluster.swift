@@ -69,7 +69,8 @@ struct Status: ToolCommand {
             print("may be replaced   broker \(id) (start brokerd with that number elsewhere)")
         }
         for id in report.leavingBrokers {
-            print("decommissioned    broker \(id) (martlet cluster decommission \(id) says more)")
+            let command = AdvisedCommands.naming(in: "martlet cluster decommission \(id)")
+            print("decommissioned    broker \(id) (\(command) says more)")
         }
         for shortage in report.leaderless {
             print("no leader         \(shortage.name) (copies on \(Words.list(shortage.brokers)))")

@@ -66,6 +66,9 @@ struct Doctor: ToolCommand {
             return (report, Finding.correcting(all, by: signs, isLed: isLed))
         }
         var findings = Finding.otherClusters(report) + found
+        for place in findings.indices {
+            findings[place].advice = AdvisedCommands.naming(in: findings[place].advice)
+        }
         if findings.contains(where: { $0.problem != nil }) {
             let history = ProblemHistory(entries(), cluster: report.cluster.clusterID)
             for place in findings.indices {

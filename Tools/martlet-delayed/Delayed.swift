@@ -103,7 +103,9 @@ struct List: ToolCommand {
         }
         if !listing.messages.isEmpty { print(table.text, terminator: "") }
         print("\(listing.delayed) delayed, \(listing.prepared) prepared, \(listing.dead) dead")
-        for line in letters { print("with those of share groups, \(line)") }
+        for line in letters {
+            print("with those of share groups, \(AdvisedCommands.naming(in: line))")
+        }
     }
 
     private func read(_ client: ClusterClient) async throws -> Listing {

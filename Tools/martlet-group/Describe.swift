@@ -61,7 +61,9 @@ struct Describe: ToolCommand {
             }
             let queues = reports.filter { $0.group.kind == .share && $0.lag != 0 }
             let topics = queues.flatMap { $0.partitions.map(\.name.topic) }
-            for line in await client.waitingDeadLetters(in: Set(topics)) { print(line) }
+            for line in await client.waitingDeadLetters(in: Set(topics)) {
+                print(AdvisedCommands.naming(in: line))
+            }
         }
     }
 

@@ -86,6 +86,9 @@ struct Mirror: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
+    /// Only the advice itself knows which of the two clusters it means.
+    var advisedCluster: [String] { [] }
+
     /// The options of a client of the other cluster.
     private var other: ClusterOptions {
         var other = cluster

@@ -59,6 +59,9 @@ struct Restore: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
+    /// Its advice names the cluster by itself.
+    var advisedCluster: [String] { [] }
+
     func validate() throws {
         if let newName, TopicName(newName) == nil {
             throw ValidationError("'\(newName)' is no topic name")

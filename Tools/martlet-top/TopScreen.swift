@@ -52,7 +52,8 @@ struct TopScreen {
         let shown = min(room, judgement.findings.count)
         for finding in judgement.findings.prefix(shown) {
             lines += Self.wrap(finding.what, columns - 2).map { ["  ", Piece($0, .bold)] }
-            lines += Self.wrap("do: " + finding.advice, columns - 4).map { ["    ", Piece($0)] }
+            let advice = AdvisedCommands.naming(in: finding.advice)
+            lines += Self.wrap("do: " + advice, columns - 4).map { ["    ", Piece($0)] }
         }
         if shown > 0, judgement.findingCount > shown {
             lines.append([

@@ -132,7 +132,7 @@ extension ClusterTests {
             let end = line.dropFirst(words.count).prefix { $0.isNumber }
             try await commit(1 << 40, of: "orders", toGroup: "too late", cluster)
             let doctor = try await cluster.attempt("cluster", "doctor")
-            let command = "martlet group reset 'too late' orders/0 --to \(end)\n"
+            let command = "martlet group reset \(cluster.choice) 'too late' orders/0 --to \(end)\n"
             #expect(doctor.output.contains(command), "\(doctor.report)")
             #expect(!doctor.output.contains("'ahead'"), "\(doctor.report)")
             try await commit(

@@ -43,7 +43,7 @@ extension ClusterTests {
                 #expect(created.output == "created user 'app'\n", "\(created.report)")
                 let twice = try await Self.run(cluster, "user", "create", "app", input: "other\n")
                 #expect(twice.exit == .status(1), "\(twice.report)")
-                #expect(twice.errors.contains("martlet user passwd app"), "\(twice.report)")
+                #expect(twice.errors.contains("passwd \(cluster.choice) app"), "\(twice.report)")
                 let empty = try await Self.run(cluster, "user", "create", "b", input: "\n")
                 #expect(empty.exit == .status(64), "\(empty.report)")
                 let other = try await Self.run(cluster, "user", "passwd", "app", input: "other\n")

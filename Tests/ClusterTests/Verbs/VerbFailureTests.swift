@@ -19,6 +19,9 @@ extension TestCluster {
         return try await runCommand("sh", ["-c", line], input: input, in: directory)
     }
 
+    /// How advised commands name this cluster.
+    var choice: String { "--bootstrap '\(bootstrap)'" }
+
     /// Runs a verb that has to succeed, and gives its output.
     @discardableResult
     func succeed(_ verb: String, _ arguments: String, input: String? = nil) async throws -> String {

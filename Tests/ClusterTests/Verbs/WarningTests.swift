@@ -39,7 +39,9 @@ extension ClusterTests {
                 let setting = "--replication-factor 1 --config martlet.dead.letter.topic=dead"
                 let made = try await run("topic create jobs \(setting)")
                 #expect(made.errors.contains("topic 'dead' does not exist"), "\(made.report)")
-                #expect(try await run("cluster doctor").output.contains("topic create dead"))
+                let advice = "martlet topic create \(cluster.choice) dead\n"
+                #expect(made.errors.contains(advice), "\(made.report)")
+                #expect(try await run("cluster doctor").output.contains(advice))
                 try await run("group reset readers jobs --to earliest --yes")
                 let seen = try await run("group describe readers").output
                 let coordinator = seen.contains("coordinator  1") ? 1 : 2
