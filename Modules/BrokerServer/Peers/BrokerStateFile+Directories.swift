@@ -34,11 +34,17 @@ extension BrokerStateFile {
 
     /// Stores that the further data directory at a path has failed, until ``save(_:)`` is called;
     /// returns once that is durable.
+    ///
+    /// Those that this run has left out stay out, too: two broken disks would else take turns at
+    /// ending the broker, for ever.
     public func failed(_ path: String) async throws {
         try await change { state in
             guard let id = state.directories?.first(where: { $0.place.path == path })?.place.id
             else { return }
             state.change(id) { $0.hasFailed = true }
+            for place in self.leftOut {
+                state.change(place.id) { if $0.place == place { $0.hasFailed = true } }
+            }
         }
     }
 

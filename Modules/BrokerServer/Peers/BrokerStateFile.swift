@@ -116,6 +116,8 @@ public final class BrokerStateFile: ControllerEpochStore {
     let files: any FileStore
     private let executor: any DiskExecutor
     let state: Mutex<State>
+    /// The further data directories that this run leaves out, because they had failed before it.
+    let leftOut: [KnownDirectory]
 
     private init(
         _ directory: String,
@@ -126,6 +128,7 @@ public final class BrokerStateFile: ControllerEpochStore {
         self.directory = directory
         self.files = files
         self.executor = executor
+        self.leftOut = (state.directories ?? []).filter { $0.hasFailed == true }.map(\.place)
         self.state = Mutex(state)
     }
 

@@ -223,6 +223,23 @@ import Testing
         executor.stop()
     }
 
+    @Test func `two directories that fail do not take turns`() async throws {
+        let executor = ThreadExecutor(name: "state")
+        func state() throws -> BrokerStateFile {
+            try BrokerStateFile.ofFirstBroker(in: files, on: executor)
+        }
+        let known = [try await make("/a"), try await make("/b")]
+        for directory in known {
+            let run = try state()
+            try await run.save(known)
+            try await run.failed(directory.path)
+        }
+        #expect(try state().failedDirectories == known)
+        try await state().save(known)
+        #expect(try state().failedDirectories.isEmpty)
+        executor.stop()
+    }
+
     @Test func `two paths to one directory are refused`() async throws {
         let one = try await make("/a")
         let same = KnownDirectory(path: "/link", id: one.id)
