@@ -272,7 +272,8 @@ final class PartitionQueue {
     private func take(_ error: KafkaClientError, for batch: ProduceBatch) {
         idCheck?.forget()
         batch.lastError = error
-        batch.mayExist = Self.mayHaveWritten(error) || (batch.mayExist && error.isRetriable)
+        batch.mayExist =
+            Self.mayHaveWritten(error) || (batch.mayExist && !Self.isAboutNumbers(error))
         if isAbandoned { return report(batch, offset: -1, error: error) }
         switch error {
         case .refused(.outOfOrderSequenceNumber, _) where isDraining && batch.sequence != nil:
@@ -292,6 +293,12 @@ final class PartitionQueue {
             guard batch.sequence != nil else { return }
         }
         isDraining = true
+    }
+
+    /// Only with these refusals has the broker looked for an earlier try of the batch.
+    private static func isAboutNumbers(_ error: KafkaClientError) -> Bool {
+        guard case .refused(let code, _) = error else { return false }
+        return [.outOfOrderSequenceNumber, .unknownProducerID, .invalidProducerEpoch].contains(code)
     }
 
     /// Whether the broker may have written the batch although it says this.

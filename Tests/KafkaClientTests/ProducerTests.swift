@@ -203,6 +203,29 @@ import Testing
         await broker.stop()
     }
 
+    @Test(arguments: [KafkaError.messageTooLarge, .topicAuthorizationFailed])
+    func `a refusal says nothing about an earlier try`(_ error: KafkaError) async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { api, number in
+                guard api == .produce else { return .none }
+                return number == 1 ? .doAndDrop : .refuse(error)
+            }
+        }
+        let doubts = Mutex<[Bool]>([])
+        let producer = await Producer(client, options: Self.oneByOne) { _, report in
+            doubts.withLock { $0.append(report.mayExist) }
+        }
+        try await producer.send(["a", "b"].map { ClusterClientTests.record($0) })
+        await producer.flush()
+        let mayExist = doubts.withLock { $0 }
+        #expect(mayExist == [true, false])
+        #expect(await broker.values("orders") == ["a"])
+        await producer.close()
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a broker that forgot the producer is told another one`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { state in
