@@ -29,6 +29,7 @@ struct Consume: ToolCommand {
 
             With --share the topic is a queue: each record goes to one member of the share group, \
             and is acknowledged after it is printed. %d says how often it has been delivered. \
+            What a pipe has taken counts as printed, so `| head` loses records: use --count. \
             --exit ends when the group has no records left. A new group begins at the end, unless \
             `martlet group config GROUP share.auto.offset.reset=earliest` was run before. \
             Records of aborted transactions are printed, too, unless the group has \

@@ -147,6 +147,14 @@ final class Printing: Sendable {
 
     private func take(_ event: ConsumerEvent, _ state: inout State) {
         switch event {
+        case .failed(let name, .refused(.offsetOutOfRange, nil)):
+            state.failure = ToolFailure(
+                .refused,
+                "\(name.topic)/\(name.partition) does not have the offset that is to be read next",
+                advice: "Its record is deleted, or not written yet. Without --partition, an offset "
+                    + "after --from counts for every partition."
+            )
+            state.isDone = true
         case .failed(_, let error):
             state.failure = error
             state.isDone = true

@@ -18,7 +18,8 @@ struct Produce: ToolCommand {
         usage: "martlet produce <topic> [<option> ...]",
         discussion: """
             Each line becomes a record. It ends when the input does and every record was \
-            acknowledged; when records were lost, it says which lines and exits with 1.
+            acknowledged; when records were lost, it says which lines and exits with 1, or with \
+            69 if no broker answered.
             """
     )
 
@@ -51,7 +52,10 @@ struct Produce: ToolCommand {
     @Option(help: ArgumentHelp("The size of a full batch.", valueName: "bytes"))
     var batchSize = 64 << 10
 
-    @Flag(inversion: .prefixedNo, help: "Let brokers recognise what is sent twice.")
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Let brokers recognise what is sent twice; works only with --acks all."
+    )
     var idempotence = true
 
     @Flag(name: .shortAndLong, help: "Say nothing when all went well.")
@@ -165,7 +169,7 @@ private func find(_ pattern: [UInt8], in line: ArraySlice<UInt8>) -> Int? {
 private final class Losses: Sendable {
     private struct State {
         var count = 0
-        var lines: [UInt64] = []
+        var lines = LineNumbers()
         var first: KafkaClientError?
         var mayExist = false
         var isTold = false
@@ -177,7 +181,7 @@ private final class Losses: Sendable {
         guard let error = report.error else { return }
         state.withLock {
             $0.count += report.tags.count
-            $0.lines = Array(($0.lines + report.tags).prefix(10))
+            $0.lines.add(report.tags)
             $0.first = $0.first ?? error
             $0.mayExist = $0.mayExist || report.mayExist
         }
@@ -199,19 +203,21 @@ private final class Losses: Sendable {
     func throwIfAny(of total: Int) throws {
         let state = state.withLock { $0 }
         guard let first = state.first else { return }
-        let lines = state.lines.sorted().map(String.init).joined(separator: ", ")
-        let more = state.count > state.lines.count ? ", ..." : ""
+        let lines = state.lines.isCut && state.count == total ? "1-\(total)" : "\(state.lines)"
         var advice =
             state.mayExist
             ? "Some of them may have been written all the same: look before sending them again."
             : "None of them was written: send these lines again once the cause is gone."
+        if state.lines.isCut, state.count < total {
+            advice += " They are too many to list: compare the input with the topic."
+        }
         if case .refused(.messageTooLarge, _) = first, state.count > 1 {
             advice += " The limit counts for a whole batch: a smaller --batch-size may help."
         }
         throw ToolFailure(
             first.isUnreachable ? .unreachable : .refused,
             "\(Words.count(state.count, "record")) of \(Words.grouped(total)) not written "
-                + "(line \(lines)\(more)): \(first)",
+                + "(line \(lines)): \(first)",
             advice: advice
         )
     }

@@ -43,6 +43,8 @@ extension ClusterTests {
                 try await cluster.succeed("produce", "orders", input: "a\nb\nc\n")
                 let full = try await cluster.attempt("consume", "orders -e > /dev/full")
                 #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
+                let beyond = try await cluster.attempt("consume", "orders --from 99")
+                #expect(beyond.errors.contains("orders/0 does not have"), "\(beyond.report)")
                 let unread = try await cluster.attempt("produce", "orders < /")
                 #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
                 try await Self.listToFullDisk(cluster)
@@ -73,6 +75,7 @@ extension ClusterTests {
             let lines = String(repeating: "\(String(repeating: "x", count: 100))\n", count: 500)
             let refused = try await cluster.attempt("produce", "tight", input: lines)
             #expect(refused.errors.contains("--batch-size"), "\(refused.report)")
+            #expect(refused.errors.contains("(line 1-"), "\(refused.report)")
             try await cluster.succeed("produce", "tight --batch-size 1000", input: lines)
         }
 
