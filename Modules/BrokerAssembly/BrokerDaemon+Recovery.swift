@@ -35,6 +35,7 @@ extension BrokerDaemon {
         let orders = orderGate(state)
         let link = controllerLink(directories, groups, state, orders)
         let limits = SharedLimits(brokerOptions(directories))
+        limits.awaitClusterTime()
         var parts: [ShardParts] = []
         for (shard, logs) in zip(shards, logs) {
             let made = try await logs.eventLoop.submit { [self] in

@@ -228,7 +228,7 @@ extension ClusterController {
             showsKey: true,
             unixMilliseconds: clock.unixMilliseconds,
             brokersMilliseconds: brokersMilliseconds,
-            agreedMilliseconds: agreedMilliseconds(for: id),
+            brokersLatestMilliseconds: brokersLatestMilliseconds,
             missesPushes: leaderState?.pushes.outOfReachSince(id) == nil ? nil : true
         )
     }

@@ -75,17 +75,11 @@ extension ClusterController {
         return brokersClock.map { $0 + uptime } ?? -1
     }
 
-    /// The time on which more than half of the online brokers agree; nil if there is none.
-    ///
-    /// A broker that is not online is told none: a single wrong clock could outvote it.
-    func agreedMilliseconds(for broker: BrokerID) -> Int64? {
+    /// The time that more than half of the online brokers have not passed; nil if too few told it.
+    var brokersLatestMilliseconds: Int64? {
         let online = store.metadata.onlineBrokers
-        guard online.contains(where: { $0.id == broker }), let middle = brokersClock else {
-            return nil
-        }
-        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }
-        let votes = heard.count { abs($0 - middle) <= Self.clockTolerance }
-        return 2 * votes > online.count ? middle + uptime : nil
+        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }.sorted()
+        return heard.dropFirst(online.count / 2).first.map { $0 + uptime }
     }
 
     /// Asks the other controllers from time to time how their machines are.

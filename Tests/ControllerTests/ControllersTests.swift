@@ -461,7 +461,7 @@ import Testing
             told.append(try await world.controller.heartbeat(beat, of: id))
         }
         #expect(told.map(\.brokersMilliseconds) == [-1, right, right, right])
-        #expect(told.map(\.agreedMilliseconds) == [nil, nil, right, right])
+        #expect(told.map(\.brokersLatestMilliseconds) == [nil, wrong, right, right])
         let troubles = try await world.controller.describeControllers().troubles?.map(\.what)
         let daemons = ["controller 1", "broker 1"]
         #expect(troubles == daemons.map { "the clock of \($0) is 864000 s ahead of the others" })

@@ -163,7 +163,10 @@ extension ControllerLink {
                 // An older leader tells no time.
                 let time = answer.unixMilliseconds ?? broker.shard.unixMilliseconds
                 broker.shard.compareClock(with: time, ofBrokers: answer.brokersMilliseconds)
-                if let agreed = answer.agreedMilliseconds { broker.shard.noteClusterTime(agreed) }
+                broker.shard.noteBrokerClocks(
+                    earliest: answer.brokersMilliseconds,
+                    latest: answer.brokersLatestMilliseconds
+                )
                 if request.metadataVersion < answer.metadataVersion {
                     broker.pullMetadata()
                 } else {

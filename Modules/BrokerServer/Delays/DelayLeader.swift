@@ -47,6 +47,9 @@ final class DelayLeader {
 
     var held: HeldMessages { delays.held }
 
+    /// Whether nothing is due yet, since the clock may be wrong.
+    var awaitsTime: Bool { partition.produces.shard.awaitsClusterTime }
+
     /// The topic's settings as they are now.
     var configs: TopicConfigs {
         partition.produces.shard.shared.metadata.configs(ofTopic: partition.topic) ?? .defaults

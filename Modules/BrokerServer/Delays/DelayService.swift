@@ -1,5 +1,4 @@
 import DequeModule
-import FoundationEssentials
 import InterBroker
 import KafkaProtocol
 import Logging

@@ -73,7 +73,7 @@ final class DueMessageWriter {
         // Messages that were cancelled long before their time must not fill the queue.
         let count = leader.held.count(kind)
         if queue.count > (count == 0 ? 0 : 2 * count + 4_096) { return reload() }
-        guard !isWaitingToRead else { return }
+        guard !isWaitingToRead, !leader.awaitsTime else { return }
         guard let first = queue.first, !isReading, underWay < (kind == .dead ? 1 : 8) else {
             return
         }

@@ -87,7 +87,7 @@ final class HalfChecks {
     /// Begins the checks that are due, as far as their check-back has room.
     func tick() {
         guard queues.contains(where: { !$0.isEmpty }),
-            leader.partition.knowsSettings
+            leader.partition.knowsSettings, !leader.awaitsTime
         else { return }
         dropDecided()
         let configs = leader.configs

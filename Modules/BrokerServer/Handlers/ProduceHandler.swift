@@ -174,7 +174,9 @@ private struct PartitionProduce {
         for partition: Partition
     ) {
         var batch = RecordInspector.Batch(records, header, partition.recordRules)
-        if batch.rules.delays != nil { batch.now = broker.shard.delays.now() }
+        if batch.rules.delays != nil || batch.rules.limitsTimes {
+            batch.now = broker.shard.delays.now()
+        }
         if let result = broker.shard.inspector.inspectAtOnce(batch, of: client) {
             return append(records, header, result, to: partition)
         }

@@ -1,7 +1,6 @@
 import Compression
 import DequeModule
 import Disk
-import FoundationEssentials
 import Model
 import NIOCore
 import RecordBatch
@@ -25,13 +24,12 @@ final class RecordInspector {
         var header: RecordBatchHeader
         var rules: RecordRules
         /// When it came, in milliseconds since 1970; 0 where that makes no difference.
-        var now: Int64
+        var now: Int64 = 0
 
         init(_ bytes: ByteBuffer, _ header: RecordBatchHeader, _ rules: RecordRules) {
             self.bytes = bytes
             self.header = header
             self.rules = rules
-            now = rules.limitsTimes ? Int64(Date.now.timeIntervalSince1970 * 1_000) : 0
         }
 
         fileprivate var result: Inspected { rules.admit(bytes, header, now: now) }

@@ -6,12 +6,16 @@ import Synchronization
 /// large step counts only when most brokers have made it. Until then, and while they do not agree,
 /// the time runs on with the uptime. All values are milliseconds.
 ///
-/// - Thread: any for reading, one for `note`.
+/// - Thread: any for reading, one at a time for changes.
 final class ClusterClock: Sendable {
     /// The cluster's Unix time less this machine's uptime.
     private let difference = Atomic(unknown)
     /// How many answers in a row have told a time that this machine has never seen.
     private let strangeAnswers = Atomic(0)
+    /// The uptime at which nobody waits for the first agreed time any more.
+    private let waitEnd = Atomic(Int64.min)
+    private let start = ContinuousClock.now
+    private static let waitMax: Int64 = 10_000
     private static let unknown = Int64.max
     /// This machine's clock stops counting when it has drifted further than this.
     private static let driftMax: Int64 = 60_000
@@ -25,12 +29,48 @@ final class ClusterClock: Sendable {
     /// After a daemon was paused, a few answers may tell the time from before the pause.
     private static let strangeAnswersMax = 10
 
-    /// Notes the time on which most brokers agree.
+    /// The uptime to pass to the methods; unlike the event loop's, it runs on during a suspend.
+    var uptime: Int64 {
+        let (seconds, attoseconds) = start.duration(to: .now).components
+        return seconds * 1_000 + attoseconds / 1_000_000_000_000_000
+    }
+
+    /// Begins to wait for an agreed time: a machine may have started with any.
+    func beginWaiting() { waitEnd.store(.max, ordering: .relaxed) }
+
+    /// Limits that wait, since the controllers are asked from now on.
+    func limitWaiting(uptime: Int64) { waitEnd.min(uptime + Self.waitMax, ordering: .relaxed) }
+
+    /// Whether the first agreed time is still waited for.
+    func isAwaited(uptime: Int64) -> Bool { uptime < waitEnd.load(ordering: .acquiring) }
+
+    /// Lets this machine's clock count, whatever it shows.
+    func forget() {
+        difference.store(Self.unknown, ordering: .relaxed)
+        waitEnd.store(.min, ordering: .releasing)
+    }
+
+    /// Notes what the brokers' clocks show.
     ///
-    /// - Parameter unix: what this machine's clock shows.
-    func note(_ agreed: Int64, unix: Int64, uptime: Int64) {
+    /// - Parameters:
+    ///   - earliest: the time that most of them have reached; negative if it is unknown.
+    ///   - latest: the time that most of them have not passed; nil from older releases.
+    ///   - unix: what this machine's clock shows.
+    func note(earliest: Int64, latest: Int64?, unix: Int64, uptime: Int64) {
         // Years that no clock shows would overflow.
-        guard (0..<1 << 50).contains(agreed) else { return }
+        guard (0..<1 << 50).contains(earliest) else { return }
+        let latest = max(earliest, latest ?? .max)
+        guard latest - earliest > Self.driftMax else {
+            follow(earliest, unix: unix, uptime: uptime)
+            return waitEnd.store(.min, ordering: .releasing)
+        }
+        // They disagree. The time counts on, unless most of them are far on one side of it.
+        let current = time(unix: unix, uptime: uptime)
+        let nearest = min(max(current, earliest), latest)
+        if abs(nearest - current) > Self.driftMax { follow(nearest, unix: unix, uptime: uptime) }
+    }
+
+    private func follow(_ agreed: Int64, unix: Int64, uptime: Int64) {
         let current = time(unix: unix, uptime: uptime)
         let isOwnRight = abs(unix - agreed) <= (current == unix ? Self.driftMax : Self.stepMax)
         if !isOwnRight, abs(current - agreed) > Self.jitterMax {

@@ -68,26 +68,37 @@ final class ControllersClock: Sendable {
 
 extension Shard {
     private var uptime: Int64 { Int64(NIODeadline.now().uptimeNanoseconds / 1_000_000) }
+    private var clusterClock: ClusterClock { shared.limits.clusterClock }
 
     /// The time by which records grow old, in Unix milliseconds; nil while nothing does.
     var retentionTime: Int64? {
         guard hasCaughtUp || !shared.limits.mayHaveOldSettings else { return nil }
-        return shared.limits.controllersClock.earlier(unix: unixMilliseconds, uptime: uptime)
+        let own = min(unixMilliseconds, clusterTime)
+        return shared.limits.controllersClock.earlier(unix: own, uptime: uptime)
     }
 
     /// The time that is stored, and by which messages are due; Unix milliseconds.
     var clusterTime: Int64 {
-        shared.limits.clusterClock.time(unix: unixMilliseconds, uptime: uptime)
+        clusterClock.time(unix: unixMilliseconds, uptime: clusterClock.uptime)
     }
 
-    /// Learns on which time most brokers agree.
-    func noteClusterTime(_ time: Int64) {
-        shared.limits.clusterClock.note(time, unix: unixMilliseconds, uptime: uptime)
+    /// Whether held messages wait, shortly after a start, until the clocks have been compared.
+    var awaitsClusterTime: Bool {
+        clusterClock.isAwaited(uptime: clusterClock.uptime) && !isOnlyBroker
+    }
+
+    private var isOnlyBroker: Bool { shared.metadata.brokers.count == 1 }
+
+    /// Learns what the brokers' clocks show; called with each heartbeat.
+    func noteBrokerClocks(earliest: Int64?, latest: Int64?) {
+        guard !isOnlyBroker else { return clusterClock.forget() }
+        let (unix, uptime) = (unixMilliseconds, clusterClock.uptime)
+        clusterClock.note(earliest: earliest ?? -1, latest: latest, unix: unix, uptime: uptime)
     }
 
     /// What is stored in the place of a time that was just read from a clock.
     func stamp(for time: Int64) -> Int64 {
-        shared.limits.clusterClock.raised(time, uptime: uptime)
+        clusterClock.raised(time, uptime: clusterClock.uptime)
     }
 
     /// Corrects a time of this machine: to that of most brokers, or in doubt to the earliest.
@@ -102,6 +113,7 @@ extension Shard {
     func awaitControllers() {
         shared.limits.mayHaveOldSettings = true
         shared.limits.controllersClock.beginWaiting()
+        clusterClock.limitWaiting(uptime: clusterClock.uptime)
     }
 
     /// Compares this machine's clock with the controllers'; called with each heartbeat.
@@ -114,4 +126,9 @@ extension Shard {
         )
         if let seconds { BrokerLogLines.clockDiffers(by: seconds, logger) }
     }
+}
+
+extension SharedLimits {
+    /// Keeps held messages back until the clocks are compared; for a broker with a controller link.
+    public func awaitClusterTime() { clusterClock.beginWaiting() }
 }

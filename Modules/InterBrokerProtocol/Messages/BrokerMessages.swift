@@ -303,8 +303,8 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
     /// The time that the clocks of most online brokers have reached, in Unix milliseconds; -1 until
     /// the leader has heard enough of them, nil from older releases.
     public var brokersMilliseconds: Int64?
-    /// The time on which most online brokers agree, in Unix milliseconds; nil if there is none.
-    public var agreedMilliseconds: Int64?
+    /// The time that most of those clocks have not passed; nil if unknown, and from older releases.
+    public var brokersLatestMilliseconds: Int64?
     /// True if pushes do not reach the broker, which has to ask who leads; otherwise nil.
     public var missesPushes: Bool?
 
@@ -315,7 +315,7 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
         showsKey: Bool? = nil,
         unixMilliseconds: Int64? = nil,
         brokersMilliseconds: Int64? = nil,
-        agreedMilliseconds: Int64? = nil,
+        brokersLatestMilliseconds: Int64? = nil,
         missesPushes: Bool? = nil
     ) {
         self.wantGroups = wantGroups
@@ -323,7 +323,7 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
         self.showsKey = showsKey
         self.unixMilliseconds = unixMilliseconds
         self.brokersMilliseconds = brokersMilliseconds
-        self.agreedMilliseconds = agreedMilliseconds
+        self.brokersLatestMilliseconds = brokersLatestMilliseconds
         self.missesPushes = missesPushes
     }
 
@@ -333,7 +333,7 @@ public struct BrokerHeartbeatResponse: Codable, Equatable, Sendable {
         case showsKey = "shows_order_key"
         case unixMilliseconds = "unix_ms"
         case brokersMilliseconds = "brokers_unix_ms"
-        case agreedMilliseconds = "agreed_unix_ms"
+        case brokersLatestMilliseconds = "brokers_latest_unix_ms"
         case missesPushes = "misses_pushes"
     }
 }

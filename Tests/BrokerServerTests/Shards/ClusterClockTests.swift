@@ -6,6 +6,20 @@ import Testing
 
 @testable import BrokerServer
 
+extension ClusterClock {
+    fileprivate func note(_ agreed: Int64, unix: Int64, uptime: Int64) {
+        note(earliest: agreed, latest: agreed, unix: unix, uptime: uptime)
+    }
+}
+
+extension Shard {
+    /// Acts as if other brokers had agreed on a time.
+    func noteClusterTime(_ time: Int64) {
+        let clock = shared.limits.clusterClock
+        clock.note(time, unix: unixMilliseconds, uptime: clock.uptime)
+    }
+}
+
 @Suite(.timeLimit(.minutes(2))) struct ClusterClockTests {
     private static let errors: [Int64] = [-864_000_000, 864_000_000]
     private let now: Int64 = 1_800_000_000_000
@@ -41,6 +55,34 @@ import Testing
         }
         clock.note(old, unix: now, uptime: 0)
         #expect(clock.time(unix: now, uptime: 0) == old, "the others were really set back")
+    }
+
+    @Test(arguments: errors) func `of two clocks the one counts that has not jumped`(step: Int64) {
+        clock.note(now, unix: now, uptime: 0)
+        let own = now + step
+        for _ in 1...20 {
+            clock.note(earliest: min(now, own), latest: max(now, own), unix: own, uptime: 0)
+        }
+        #expect(clock.time(unix: own, uptime: 0) == now)
+        // The other one follows, but not exactly.
+        for _ in 1...20 { clock.note(earliest: own, latest: own + 90_000, unix: own, uptime: 0) }
+        #expect((own...own + 90_000).contains(clock.time(unix: own, uptime: 0)))
+    }
+
+    @Test(arguments: errors) func `an older controller only raises the time`(error: Int64) {
+        clock.note(earliest: now, latest: nil, unix: now + error, uptime: 0)
+        #expect(clock.time(unix: now + error, uptime: 0) == max(now, now + error))
+    }
+
+    @Test func `the wait after a start ends with an agreed time or after ten seconds`() {
+        clock.beginWaiting()
+        clock.limitWaiting(uptime: 50_000)
+        clock.note(earliest: -1, latest: now, unix: now, uptime: 50_000)
+        clock.note(earliest: now - 90_000, latest: now, unix: now, uptime: 50_000)
+        #expect(clock.isAwaited(uptime: 59_999))
+        #expect(!clock.isAwaited(uptime: 60_000))
+        clock.note(now, unix: now, uptime: 50_000)
+        #expect(!clock.isAwaited(uptime: 50_000))
     }
 
     @Test func `a clock at the limit does not change sides`() {
