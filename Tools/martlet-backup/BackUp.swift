@@ -59,6 +59,7 @@ struct BackUp: ToolCommand {
             try await cluster.withClient("martlet-backup") { client in
                 let run = try BackupRun(client, folder)
                 do {
+                    defer { run.tellOfDividedTransactions() }
                     try await run.prepare(topics)
                     await run.tellOfNotCopied()
                     await run.tellOfMissedTombstones()
@@ -70,7 +71,6 @@ struct BackUp: ToolCommand {
                     if let deletion = await run.deletion(behind: error) { throw deletion }
                     throw error
                 }
-                run.tellOfDividedTransactions()
                 run.showResult()
                 try run.requireNoneDeletedWithGaps()
             }

@@ -10,9 +10,11 @@ extension BackupRun {
     /// How long a run looks for that moment, and how long an open transaction has to end.
     private static let transactionPatience = Duration.seconds(5)
 
+    typealias Commits = Result<GroupCommits, KafkaClientError>
+
     /// What groups had committed, and where partitions ended just after that.
     struct Moment {
-        var commits: Result<GroupCommits, KafkaClientError>
+        var commits: Commits
         var ends: [PartitionName: LogMark]
         /// Partitions in which a transaction may have been under way; empty only if none was.
         var busy: [PartitionName]
@@ -21,28 +23,52 @@ extension BackupRun {
     }
 
     /// A moment whose ends divide no transaction; the last one tried if none comes in time.
-    func momentBetweenTransactions(
+    func quietMoment(
         in partitions: [PartitionName],
+        of choice: TopicChoice,
         knownGroups groups: Set<String>
     ) async throws -> Moment {
-        var moment = try await look(at: partitions, groups)
-        let (first, deadline) = (moment.ends, ContinuousClock.now + Self.transactionPatience)
+        var asked = try await askGroups(known: groups)
+        var first = try await look(at: partitions, after: asked.commits)
+        guard !first.busy.isEmpty else { return first }
+        var moment = first
+        let deadline = ContinuousClock.now + Self.transactionPatience
         while !moment.busy.isEmpty, .now < deadline {
             try await Task.sleep(for: .milliseconds(10))
-            moment = try await look(at: partitions, groups)
+            // With older offsets, a restored program would do more work twice.
+            if .now >= asked.next { asked = try await askGroups(known: groups) }
+            moment = try await look(at: partitions, after: asked.commits)
         }
-        if !moment.busy.isEmpty { moment.overdue = first }
-        return moment
+        if !moment.busy.isEmpty { (moment.overdue, first.overdue) = (first.ends, first.ends) }
+        // Later offsets may stand for results in a new partition, which this run does not copy.
+        return try await hasNewPartitions(choice) ? first : moment
+    }
+
+    /// What groups have committed, and when to ask again: many groups get only half of the time.
+    private func askGroups(
+        known: Set<String>
+    ) async throws -> (commits: Commits, next: ContinuousClock.Instant) {
+        let start = ContinuousClock.now
+        let commits = try await client.commitsAndEnds(of: [], knownGroups: known).commits
+        let end = ContinuousClock.now
+        return (commits, end + start.duration(to: end))
+    }
+
+    /// Whether partitions or topics that fit were made since this pass began.
+    func hasNewPartitions(_ choice: TopicChoice) async throws -> Bool {
+        let wanted = state.withLock { $0.wanted }
+        let counts = Dictionary(wanted.map { ($0.name, $0.partitions.count) }) { $1 }
+        return try await client.describe(topics: nil).topics.contains {
+            choice.contains($0.name) && !$0.isInternal && $0.partitions.count > counts[$0.name] ?? 0
+        }
     }
 
     /// Asks for all stable offsets, and only then for the ends.
     ///
     /// A transaction with a record before a stable offset had ended by then, so all its records
     /// lie before the ends. Only one with a record between the two can be divided.
-    private func look(at partitions: [PartitionName], _ groups: Set<String>) async throws -> Moment
+    private func look(at partitions: [PartitionName], after commits: Commits) async throws -> Moment
     {
-        // Anew each time: with older offsets, a restored program would do more work twice.
-        let commits = try await client.commitsAndEnds(of: [], knownGroups: groups).commits
         let stable = await client.lastStableOffsets(of: partitions)
         let ends = try await client.ends(of: partitions)
         var between: [PartitionName: Range<Int64>] = [:]

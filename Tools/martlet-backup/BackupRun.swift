@@ -82,7 +82,7 @@ final class BackupRun: Sendable {
         let chosen = Set(topics.map(\.name))
         let noted = state.withLock { $0.manifest.commits }
         let groups = Set(noted.filter { chosen.contains($0.topic) }.map(\.group))
-        let moment = try await momentBetweenTransactions(in: partitions, knownGroups: groups)
+        let moment = try await quietMoment(in: partitions, of: choice, knownGroups: groups)
         let latest = moment.ends
         let ends = try await ends(at: moment, of: partitions, from: starts)
         try await refuseReplaced(topics)

@@ -79,6 +79,10 @@ extension ClusterTests {
                 try await cluster.succeed("produce", "t --key-separator =", input: "k=new\n")
                 try await cluster.succeed("topic", "trim t --partition 0 --before 1 --yes")
                 try await run.copyRecords()
+                let all = TopicChoice(["*"], takesReserved: true)
+                #expect(try await !run.hasNewPartitions(all))
+                try await cluster.succeed("topic", "create late --partitions 1")
+                try await eventually("it sees the topic") { try await run.hasNewPartitions(all) }
                 try await cluster.succeed("topic", "delete t --yes")
                 try await eventually("the broker has forgotten the topic") {
                     try await client.describe(topics: nil).topics.allSatisfy { $0.name != "t" }
