@@ -151,6 +151,8 @@ struct Commit: ToolCommand {
 
     @OptionGroup var half: HalfOptions
 
+    var advisedCluster: [String] { half.cluster.choice }
+
     func perform() async throws { try await half.decide(commits: true) }
 }
 
@@ -162,6 +164,8 @@ struct Rollback: ToolCommand {
     )
 
     @OptionGroup var half: HalfOptions
+
+    var advisedCluster: [String] { half.cluster.choice }
 
     func perform() async throws { try await half.decide(commits: false) }
 }

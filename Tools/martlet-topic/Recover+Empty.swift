@@ -21,7 +21,9 @@ extension Recover {
             let reason = commits[partition].map { ", which group '\($0.group)' has committed" }
             print(printable("\(partition) would begin again at offset \(offset)\(reason ?? "")"))
         }
-        for topic in Set(partitions.map(\.topic)).sorted() { print(Self.loss(in: topic)) }
+        for topic in Set(partitions.map(\.topic)).sorted() {
+            print(AdvisedCommands.naming(in: Self.loss(in: topic)))
+        }
         print(
             "A broker that is away, or a disk that is not mounted, may still have a whole copy."
         )

@@ -78,7 +78,7 @@ struct Recover: ToolCommand {
             let read = ends.filter { !Self.isInternal($0.key) }
             let named = await Self.nameGroups(beyond: read, recovering: partitions, client)
             if partitions.contains(where: Self.keepsTransactions) {
-                print(Self.forgottenTransactions)
+                print(AdvisedCommands.naming(in: Self.forgottenTransactions))
             }
             let bare = ends.values.count { $0 == 0 }
             let loss = bare == 0 ? "" : ", \(bare) without any record"
