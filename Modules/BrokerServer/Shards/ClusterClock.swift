@@ -59,7 +59,8 @@ final class ClusterClock: Sendable {
     func note(earliest: Int64, latest: Int64?, unix: Int64, uptime: Int64) {
         // Years that no clock shows would overflow.
         guard (0..<1 << 50).contains(earliest) else { return }
-        let latest = max(earliest, latest ?? .max)
+        let agrees = abs(unix - earliest) <= Self.driftMax
+        let latest = max(earliest, latest ?? (agrees ? earliest : .max))
         guard latest - earliest > Self.driftMax else {
             follow(earliest, unix: unix, uptime: uptime)
             return waitEnd.store(.min, ordering: .releasing)

@@ -69,9 +69,15 @@ extension Shard {
         #expect((own...own + 90_000).contains(clock.time(unix: own, uptime: 0)))
     }
 
-    @Test(arguments: errors) func `an older controller only raises the time`(error: Int64) {
+    @Test(arguments: errors) func `an older controller outvotes only slow clocks`(error: Int64) {
         clock.note(earliest: now, latest: nil, unix: now + error, uptime: 0)
         #expect(clock.time(unix: now + error, uptime: 0) == max(now, now + error))
+    }
+
+    @Test func `under an older controller all clocks can be set back`() {
+        clock.note(earliest: now + 7_200_000, latest: nil, unix: now, uptime: 0)
+        clock.note(earliest: now, latest: nil, unix: now, uptime: 0)
+        #expect(clock.time(unix: now, uptime: 0) == now)
     }
 
     @Test func `the wait after a start ends with an agreed time or after ten seconds`() {
