@@ -72,17 +72,23 @@ def speed(binaries, home, promise, rounds, seconds):
         )
 
 
+def prepare_file(path):
+    """Makes the file for `bare_syncs`: that stalls the disk, so nothing may be measured yet."""
+    with open(path, "wb") as file:
+        file.write(bytes(64 * MIB))
+        file.flush()
+        os.fsync(file.fileno())
+
+
 def bare_syncs(path, rate, goes_on):
     """Writes and syncs 4 KiB RATE times a second; returns how long each took from when it was due.
 
     A client's records do not wait for each other either: a sync that stalls delays all that
     become due meanwhile, and the next one takes them along.
     """
-    size, block = 64 * MIB, bytes(4096)
-    file = os.open(path, os.O_RDWR | os.O_CREAT)
+    size, block = os.path.getsize(path), bytes(4096)
+    file = os.open(path, os.O_RDWR)
     try:
-        os.write(file, bytes(size))
-        os.fsync(file)
         times, position, begin = [], 0, time.monotonic()
         while goes_on():
             time.sleep(max(0, begin + len(times) / rate - time.monotonic()))
@@ -102,6 +108,7 @@ def tail(binaries, home, promise, seconds, rate):
     with Cluster(binaries, home) as cluster:
         cluster.start()
         cluster.create("steady")
+        prepare_file(home / "bare")
         options = (*SINGLE, "--in-flight", "512")
         figures(cluster.bench("steady", 2, rate, *options))
         bench = cluster.bench("steady", seconds, rate, *options)
