@@ -72,16 +72,25 @@ import Testing
         try await broker.stop()
     }
 
-    @Test func `a broker that is cut off with the controller names the others, and closes`()
+    /// With many unknown topics, the two without a leader lie in different parts of the request.
+    @Test(arguments: [0, RequestDivider.metadataTopicsMax])
+    func `a broker that is cut off with the controller names the others, and closes`(unknown: Int)
         async throws
     {
         let broker = try await started([1, 2, 3])
+        try await broker.reference.run { $0.played.place("bills", on: [1, 2, 3]) }
+        try await eventually { try await broker.reference.run { $0.shard.table.all.count == 2 } }
         for id: BrokerID in [2, 3] { try await silence(id, broker) }
         try await eventually { try await broker.reference.run { $0.metadata.missesHalfOfBrokers } }
         let client = try await broker.client()
         var request = MetadataRequest()
-        request.topics = [.init()]
-        request.topics?[0].name = "orders"
+        request.allowAutoTopicCreation = false
+        let names: [String] = ["orders"] + (0..<unknown).map { "t\($0)" } + ["bills"]
+        request.topics = names.map { name in
+            var topic = MetadataRequest.MetadataRequestTopic()
+            topic.name = name
+            return topic
+        }
         var counts: [Int?] = []
         for _ in 0...KafkaRequest.vainSearchesMax {
             let answer = try? await client.call(.metadata, 12, request, MetadataResponse.self)

@@ -57,9 +57,10 @@ extension KafkaRequest {
     /// A broker that is cut off never learns who has taken over. librdkafka asks no other one while
     /// its connection is open. A connection that is used for anything else stays.
     func endsVainSearch() -> Bool {
-        guard part == nil, let controllers = connection.broker.controllers,
+        guard part?.whole.isVainSearch != true, let controllers = connection.broker.controllers,
             controllers.standing != .led || mayBeOnSmallerSide
         else { return false }
+        part?.whole.isVainSearch = true
         connection.searches.vainCount += 1
         guard connection.searches.vainCount > Self.vainSearchesMax else { return false }
         if controllers.standing == .led, connection.searches.isReading(at: .now()) { return false }

@@ -185,6 +185,8 @@ final class LongRequest {
     private var answerBytes = 0
     private var hasError = false
     private var isEnded = false
+    /// Whether a part has lacked a leader: the whole request counts as one vain search.
+    var isVainSearch = false
 
     init(
         _ request: KafkaRequest,
