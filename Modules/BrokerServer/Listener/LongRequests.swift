@@ -13,13 +13,17 @@ import NIOCore
 ///
 /// - Thread: the event loop of the connections.
 final class LongRequests {
-    /// The default limit for one part: the elements of all arrays of the request together.
+    /// A request with more elements, in all its arrays together, is divided or refused.
+    ///
+    /// Its row in `KafkaRequests` may name another number.
     static let itemsMax = 1_000
-    /// The same for a part, and a limit for all handlers: what belongs to one topic or group cannot
-    /// always be cut.
+    /// The most elements of a part, and so of anything that a handler sees.
+    ///
+    /// It is higher, since what belongs to one topic or group cannot always be cut.
     static let partItemsMax = 20_000
-    /// The same for a whole request, which is decoded at once: an element may take only a byte or
-    /// two there, and a hundred in memory.
+    /// The most elements of a request that is divided.
+    ///
+    /// It is decoded at once, and an element of a byte or two may take a hundred in memory.
     static let wholeItemsMax = 400_000
     /// The limit for long names in a request, counted once for each partition that they come with.
     ///

@@ -22,13 +22,12 @@ struct LogHistory: Equatable, Sendable {
         /// For the open segment, the time when it began. Unix milliseconds, -1 if unknown.
         var time: Int64
 
-        /// The time of its newest record: a timestamp that lies in the future counts for no more
-        /// than the time when the segment ended.
+        /// The time of its newest record, by which it grows old.
         ///
-        /// One that has come by `now` counts in full, since the clock that ended the segment may
-        /// have been behind.
-        /// - Parameter leeway: by how many milliseconds `now` may still be behind; a minute counts
-        ///   in any case.
+        /// That is its largest timestamp, even if the segment ended earlier: the clock that ended
+        /// it may have been behind. But while that timestamp is far ahead of `now`, it counts for
+        /// no more than the time when the segment ended.
+        /// - Parameter leeway: how many milliseconds ahead are not far; a minute at least.
         func newest(at now: Int64, leeway: Int64 = 0) -> Int64 {
             guard maxTimestamp >= 0 else { return time }
             let hasCome = maxTimestamp - max(leeway, 60_000) <= now

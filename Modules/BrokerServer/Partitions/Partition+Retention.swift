@@ -178,7 +178,7 @@ extension Partition {
             return replica.propose(command, completion: completion)
         }
         segmentEndsUnderWay += 1
-        // Timestamps in the future count as this time.
+        // Timestamps that are far ahead count as this time, so it must not be too early.
         let end = LogCommand.endSegment(time: observer?.stamp(for: time) ?? time)
         replica.propose(end) { [weak self] outcome in
             self?.segmentEndsUnderWay -= 1

@@ -96,12 +96,15 @@ extension Shard {
         clusterClock.note(earliest: earliest ?? -1, latest: latest, unix: unix, uptime: uptime)
     }
 
-    /// What is stored in the place of a time that was just read from a clock.
+    /// Raises a time that is about to be stored to at most a minute behind the cluster's.
     func stamp(for time: Int64) -> Int64 {
         clusterClock.raised(time, uptime: clusterClock.uptime)
     }
 
-    /// Corrects a time of this machine: to that of most brokers, or in doubt to the earliest.
+    /// The present time for a decision that skips records; `own` is what this broker takes it for.
+    ///
+    /// It is the earliest of the clocks. Where there are enough brokers to outvote one clock, it is
+    /// at most a minute behind the cluster's time.
     func cautiousTime(for own: Int64) -> Int64 {
         let earliest = min(own, retentionTime ?? own)
         return canOutvoteOneClock ? stamp(for: earliest) : earliest
