@@ -62,16 +62,27 @@ def queue(bootstrap, topic):
     values = [f"job {number}".encode() for number in range(2000)]
     write(bootstrap, topic, values)
     members = [member(bootstrap, topic) for _ in range(2)]
-    got = []
+    got = [[], []]
 
     def has_all():
-        for one in members:
-            got.extend(message.value() for message in poll(one))
+        for one, own in zip(members, got):
+            own.extend(message.value() for message in poll(one))
             commit(one)
-        return len(got) >= len(values)
+        return len(got[0] + got[1]) >= len(values)
 
-    until(has_all, "all records come")
-    equal(sorted(got), sorted(values), "the records")
+    def both_have_records():
+        until(has_all, "all records come")
+        if all(got):
+            return True
+        # The first member has taken everything before the other one had partitions.
+        more = [f"job {len(values) + number}".encode() for number in range(100)]
+        write(bootstrap, topic, more)
+        values.extend(more)
+        return False
+
+    until(both_have_records, "both members get records")
+    equal(sorted(got[0] + got[1]), sorted(values), "the records")
+    # Not earlier: librdkafka 2.16 hangs if it is closed just when its first partitions arrive.
     for one in members:
         one.close()
 
