@@ -42,6 +42,9 @@ package func runCommand(
     do {
         exit = try await child.waitForExit(within: patience)
     } catch {
+        // Python then prints the line at which it hangs.
+        child.send(SIGABRT)
+        _ = try? await child.waitForExit(within: .seconds(5))
         child.end()
         let written = readFile(files[1]) + readFile(files[2])
         throw HarnessError("\(program) \(arguments.joined(separator: " ")): \(error)\n\(written)")
@@ -53,6 +56,7 @@ package func runCommand(
 package func commandEnvironment() -> [String: String] {
     var environment = [
         "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1", "LC_ALL": "C.UTF-8",
+        "PYTHONFAULTHANDLER": "1",
     ]
     for name in ["PATH", "HOME", "TMPDIR", "LD_LIBRARY_PATH", "VIRTUAL_ENV"] {
         if let value = getenv(name) { environment[name] = String(cString: value) }
