@@ -77,12 +77,12 @@ struct LeaderDirectory {
         return epoch > leader.term.leaderEpoch
     }
 
-    /// Whether the leader of every partition of a topic is known.
-    func areKnown(of topic: String) -> Bool {
+    /// Whether the leader of every partition of a topic is known, from a number on.
+    func areKnown(of topic: String, from first: Int = 0) -> Bool {
         guard let info = metadata.topic(named: topic), !info.partitions.isEmpty else {
             return false
         }
-        return info.partitions.allSatisfy { leader(of: $0.group) != nil }
+        return info.partitions.dropFirst(first).allSatisfy { leader(of: $0.group) != nil }
     }
 
     /// Whether the next leader of any partition of this shard is about to be known.

@@ -44,8 +44,9 @@ enum CreatePartitionsHandler {
             return answer(request, body, refused)
         }
         let timeout = TimeAmount.timeout(body.timeoutMs)
+        let firsts = topics.map { Int(broker.metadata.partitionCount(of: $0.name) ?? 0) }
         let order = ControllerCreatePartitionsRequest(
-            topics: topics.map { increase($0, broker) },
+            topics: zip(topics, firsts).map { increase($0, from: $1) },
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
@@ -64,12 +65,12 @@ enum CreatePartitionsHandler {
                     let code = results[topic.name]?.errorCode ?? 0
                     charge?.refund(ifRefusedWith: code)
                 }
-                let grown = topics.filter { results[$0.name]?.errorCode == 0 }
+                let grown = zip(topics, firsts).filter { results[$0.0.name]?.errorCode == 0 }
                 guard !body.validateOnly, !grown.isEmpty else {
                     return answer(request, body, results)
                 }
                 broker.metadata.wait(
-                    for: { grown.allSatisfy { areServed($0, broker) } },
+                    for: { grown.allSatisfy { areServed($0.0, from: $0.1, broker) } },
                     atMost: timeout,
                     then: { answer(request, body, results) }
                 )
@@ -82,17 +83,18 @@ enum CreatePartitionsHandler {
         Int(topic.count) - Int(broker.metadata.partitionCount(of: topic.name) ?? .max)
     }
 
-    /// Whether a topic has so many partitions, and all have leaders; or whether it has gone.
-    private static func areServed(_ topic: Topic, _ broker: Broker) -> Bool {
+    /// Whether a topic has so many partitions and the new ones have leaders, or it has gone.
+    ///
+    /// An old partition may stay without a leader for longer than the client waits.
+    private static func areServed(_ topic: Topic, from first: Int, _ broker: Broker) -> Bool {
         guard let count = broker.metadata.partitionCount(of: topic.name) else { return true }
-        return count >= topic.count && broker.leaders.areKnown(of: topic.name)
+        return count >= topic.count && broker.leaders.areKnown(of: topic.name, from: first)
     }
 
     /// The same for the controllers, who number the new partitions from the present number on.
-    private static func increase(_ topic: Topic, _ broker: Broker) -> PartitionIncrease {
+    private static func increase(_ topic: Topic, from first: Int) -> PartitionIncrease {
         var increase = PartitionIncrease(name: topic.name, count: topic.count)
         if let assignments = topic.assignments {
-            let first = Int(broker.metadata.partitionCount(of: topic.name) ?? 0)
             increase.assignments = Dictionary(
                 assignments.enumerated().map { place, assignment in
                     ("\(first + place)", assignment.brokerIds.map { BrokerID($0) })
