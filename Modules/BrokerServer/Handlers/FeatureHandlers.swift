@@ -5,7 +5,7 @@ import Model
 
 /// UpdateFeatures: the cluster begins to use what a newer release has brought.
 ///
-/// There is one feature, `martlet.version`; its levels only rise. The controller leader decides.
+/// Only `martlet.version` can change, and its levels only rise. The controller leader decides.
 enum FeatureHandlers {
     private typealias Update = UpdateFeaturesRequest.FeatureUpdateKey
 
@@ -59,7 +59,7 @@ enum FeatureHandlers {
         guard update.feature == FeatureLevel.featureName else {
             throw Failure(
                 error: .invalidUpdateVersion,
-                message: "the only feature is \(FeatureLevel.featureName)"
+                message: "only \(FeatureLevel.featureName) can be changed"
             )
         }
         // 1 is an upgrade; the others go back.

@@ -152,6 +152,10 @@ enum TopicHandlers {
             let message = "a partition is assigned more than once"
             return .failure(TopicRefusal(error: .invalidReplicaAssignment, message: message))
         }
+        if let empty = topic.configs.first(where: { $0.value == nil }) {
+            let message = "\(empty.name) needs a value"
+            return .failure(TopicRefusal(error: .invalidConfig, message: message))
+        }
         let partitions =
             isAssigned
             ? Int32(clamping: topic.assignments.count)

@@ -127,6 +127,22 @@ struct AlterConfigsTests {
         try await broker.stop()
     }
 
+    @Test func `a new topic with a setting that has no value is refused`() async throws {
+        let broker = try await TestBroker.start()
+        var topic = CreateTopicsRequest.CreatableTopic()
+        (topic.name, topic.numPartitions, topic.replicationFactor) = ("t", 1, 1)
+        topic.configs = [.init()]
+        topic.configs[0].name = "retention.ms"
+        var request = CreateTopicsRequest()
+        (request.topics, request.timeoutMs) = ([topic], 10_000)
+        let answer = try await broker.client()
+            .call(.createTopics, 7, request, CreateTopicsResponse.self)
+        #expect(answer.topics.map(\.errorCode) == [KafkaError.invalidConfig.rawValue])
+        #expect(answer.topics.first?.errorMessage?.contains("retention.ms") == true)
+        #expect(try await broker.reference.run { $0.metadata.topic(named: "t") == nil })
+        try await broker.stop()
+    }
+
     @Test func `each resource is refused for itself, by name`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
