@@ -173,7 +173,7 @@ public struct FurtherDirectories: Equatable, Sendable {
         }
         guard let first = paths.first, !holdsDirectory(first) else { return }
         // Partitions without an id are damage, which the opening refuses in its own words.
-        if let names = try? files.list("\(first)/partitions"), !names.isEmpty { return }
+        if holdsPartitions(first, files) { return }
         guard let other = paths.dropFirst().first(where: holdsDirectory) else {
             // Not needed here, but it would keep the folder from becoming a data directory.
             try? files.remove("\(first)/\(newDiskName)")
@@ -202,12 +202,25 @@ public struct FurtherDirectories: Equatable, Sendable {
         }
     }
 
+    private static func holdsPartitions(_ path: String, _ files: any FileStore) -> Bool {
+        (try? files.list("\(path)/partitions"))?.isEmpty == false
+    }
+
     /// Takes the folder at a path where a data directory has been for a new disk, if an operator
     /// has said so.
     ///
     /// - Returns: why it is not taken, in words for an operator; nil if it is.
     private static func takeNewDisk(at path: String, _ files: any FileStore) -> String? {
         let file = "\(path)/\(newDiskName)"
+        // Nobody is told to empty such a folder: it may hold the only copies of records.
+        guard !holdsPartitions(path, files) else {
+            return """
+                it holds partitions, but its file directory_id is missing. Put that file back if \
+                you have it, also from an old backup. Otherwise move \(path) away, and keep it if \
+                anything has no other copy; make it anew with an empty file \(newDiskName) in it. \
+                Then restart the broker
+                """
+        }
         guard (try? files.kind(of: file)) == .file else {
             return """
                 no data directory is there. If its disk is not mounted, mount it. If this is a new \

@@ -129,6 +129,20 @@ import Testing
         try start()
     }
 
+    @Test func `nobody is told to empty a further directory that has only lost its id`()
+        async throws
+    {
+        let there = try await make("/a")
+        func reason() throws -> String? { try look(["/a"], known: [there]).missing.first?.reason }
+        try files.makeDirectory("/a/partitions/one")
+        try files.rename("/a/directory_id", to: "/a/saved")
+        #expect(try reason()?.contains("directory_id is missing") == true)
+        _ = try files.open("/a/new-disk", .create)
+        #expect(try reason()?.contains("directory_id is missing") == true)
+        try files.rename("/a/saved", to: "/a/directory_id")
+        #expect(try look(["/a"], known: [there]).places.map(\.id) == [there.id])
+    }
+
     @Test func `a reserve that was left behind does not keep a disk from being new`() async throws {
         let gone = KnownDirectory(path: "/a", id: DirectoryID(UniqueID(high: 2, low: 2)))
         try files.makeDirectory("/a")
