@@ -281,11 +281,11 @@ enum LogLines {
         var lost = "there is no other copy: readers get an error there and can go on behind it"
         if entry.mayBeWhole {
             lost = "there is no other copy, but it may be whole: readers wait. Look at the disk"
-        } else if entry.nextOffset > entry.baseOffset, replica.stateMachine.holdsClientRecords {
-            let topic = "\(identity.topicName)"
-            let options = "--partition \(identity.partition) --before \(entry.nextOffset)"
-            lost += ". To delete it and all before it: martlet topic trim "
-            lost += topic.hasPrefix("-") ? "\(options) -- \(topic)" : "\(topic) \(options)"
+        } else if replica.stateMachine.holdsClientRecords {
+            if entry.nextOffset == entry.baseOffset {
+                lost = "there is no other copy: readers go on, but new copies stop there"
+            }
+            lost += ". \(wayOut(of: entry, in: replica))"
         } else if replica.stateMachine.keepsRecords, !replica.stateMachine.holdsClientRecords {
             lost = """
                 there is no other copy: the coordinator goes on, but may have forgotten this \
@@ -306,6 +306,22 @@ enum LogLines {
             """,
             metadata: fields
         )
+    }
+
+    /// What helps against an entry that the only copy of a partition has lost.
+    private static func wayOut(of entry: DamagedEntry, in replica: Replica) -> String {
+        let identity = replica.log.identity
+        let topic = "\(identity.topicName)"
+        let options = "--partition \(identity.partition) --before \(entry.nextOffset)"
+        let trim =
+            "To delete it and all before it: martlet topic trim "
+            + (topic.hasPrefix("-") ? "\(options) -- \(topic)" : "\(topic) \(options)")
+        guard entry.goesOnlyWithSegment else { return trim }
+        let segment = """
+            New copies are filled only when its whole segment is deleted; see A BROKEN DISK in \
+            martlet-operations(7)
+            """
+        return entry.nextOffset > entry.baseOffset ? "\(segment). \(trim)" : segment
     }
 
     static func rowsRestored(_ replica: Replica, _ path: String, _ logger: Logger) {

@@ -19,6 +19,8 @@ public struct DamagedEntry: Equatable, Sendable {
     public let reason: String
     /// Whether the disk has only refused to read it, which may pass: it must not be given up.
     public let mayBeWhole: Bool
+    /// Whether the log cannot begin right behind it, since the running hash there is lost, too.
+    public let goesOnlyWithSegment: Bool
 
     init(
         _ row: EntryRow,
@@ -31,6 +33,7 @@ public struct DamagedEntry: Equatable, Sendable {
         last = row.index
         baseOffset = row.baseOffset
         nextOffset = row.nextOffset
+        goesOnlyWithSegment = !row.isKnown
         self.path = path
         self.reason = reason
         self.mayBeWhole = mayBeWhole
@@ -48,7 +51,8 @@ public struct DamagedEntry: Equatable, Sendable {
             nextOffset: nextOffset,
             path: path,
             reason: reason,
-            mayBeWhole: mayBeWhole
+            mayBeWhole: mayBeWhole,
+            goesOnlyWithSegment: goesOnlyWithSegment
         )
     }
 
@@ -59,8 +63,10 @@ public struct DamagedEntry: Equatable, Sendable {
         nextOffset: Offset,
         path: String,
         reason: String,
-        mayBeWhole: Bool = false
+        mayBeWhole: Bool = false,
+        goesOnlyWithSegment: Bool = false
     ) {
+        self.goesOnlyWithSegment = goesOnlyWithSegment
         self.index = index
         self.last = last
         self.baseOffset = baseOffset

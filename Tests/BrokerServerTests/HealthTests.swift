@@ -261,6 +261,26 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(arguments: [false, true])
+    func `a lost entry without records is told of with what helps`(isRowLost: Bool) async throws {
+        let broker = try await started([1])
+        try await eventually {
+            try await broker.reference.run { $0.lookAtPartitions().isWell }
+        }
+        try await broker.reference.run { broker in
+            guard let replica = broker.shard.table.all.first?.replica,
+                var row = replica.log.row(at: 1)
+            else { return }
+            if isRowLost { (row.flags, row.chain) = (.lost, 0) }
+            replica.readFailed(.entryDamaged(DamagedEntry(row, path: "0.side", reason: "wrong")))
+        }
+        let line = try #require(broker.log.texts.first { $0.contains("no records") })
+        #expect(line.contains("readers go on, but new copies stop there"))
+        #expect(line.contains("its whole segment") == isRowLost)
+        #expect(line.contains("martlet topic trim") != isRowLost)
+        try await broker.stop()
+    }
+
     @Test func `a copy that is only coming is no outage`() async throws {
         let broker = try await TestBroker.start()
         try await broker.reference.run { broker in
