@@ -30,6 +30,8 @@ struct DelayRules: Equatable, Sendable {
     var retryMax = TopicConfigs.usualRetryMax
     /// Whether the topic's settings are known; if not, a record that asks has to come again.
     var knowsSettings = true
+    /// Whether the time can be trusted; if not, a record that asks has to come again, too.
+    var knowsTime = true
 
     /// The most bytes that are held of one batch, uncompressed.
     static let batchBytesMax = 16 << 20
@@ -78,9 +80,9 @@ struct DelayRules: Equatable, Sendable {
                 plain.add(bytes, timestamp: timestamp)
                 continue
             }
-            guard knowsSettings else {
-                let reason = "the broker does not know the topic's settings yet"
-                throw ProduceRefusal(.notLeaderOrFollower, reason)
+            guard knowsSettings, knowsTime else {
+                let what = knowsSettings ? "the cluster's time" : "the topic's settings"
+                throw ProduceRefusal(.notLeaderOrFollower, "the broker does not know \(what) yet")
             }
             guard !header.attributes.contains(.transactional) else {
                 let reason = "a transaction cannot delay, retry, prepare or decide a message"

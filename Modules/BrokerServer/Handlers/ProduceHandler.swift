@@ -175,6 +175,8 @@ private struct PartitionProduce {
     ) {
         var batch = RecordInspector.Batch(records, header, partition.recordRules)
         if batch.rules.delays != nil || batch.rules.limitsTimes {
+            // In this order: the wait may end between the two.
+            batch.rules.delays?.knowsTime = !broker.shard.awaitsClusterTime
             batch.now = broker.shard.delays.now()
         }
         if let result = broker.shard.inspector.inspectAtOnce(batch, of: client) {

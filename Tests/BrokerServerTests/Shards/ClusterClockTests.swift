@@ -98,6 +98,27 @@ extension Shard {
         }
     }
 
+    @Test func `no message is delayed by a clock that was not compared yet`() async throws {
+        let broker = try await TestBroker.start()
+        let configs = ["martlet.delay.enable": "true"]
+        let topic = NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
+        try await broker.reference.run { $0.topicCreator.create(topic) }
+        await broker.waitForLeaders(of: "t")
+        try await broker.reference.run {
+            $0.played.register(2)
+            $0.shard.shared.limits.awaitClusterTime()
+        }
+        let client = try await broker.client()
+        let delayed = try SampleRecord.batch([SampleRecord("x", ["martlet-delay": "1h"])])
+        let early = try await ServingTests.produce(client, "t", delayed)
+        #expect(early.errorCode == KafkaError.notLeaderOrFollower.rawValue)
+        #expect(try await ServingTests.produce(client, "t", testBatch(["plain"])).errorCode == 0)
+
+        try await broker.reference.run { $0.shard.noteClusterTime($0.unixMilliseconds) }
+        #expect(try await ServingTests.produce(client, "t", delayed).errorCode == 0)
+        try await broker.stop()
+    }
+
     @Test(arguments: errors)
     func `a message is due by the time of most brokers`(lead: Int64) async throws {
         let broker = try await TestBroker.start()
