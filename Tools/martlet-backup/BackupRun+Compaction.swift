@@ -29,7 +29,9 @@ extension BackupRun {
                     """
                 )
             }
-            try await prepare(Array(left))
+            // The newer offsets of groups may stand for results in a topic that was made meanwhile.
+            let added = try await client.describe(topics: nil).topics.filter(isNew).map(\.name)
+            try await prepare(Array(left) + added)
             try await copyRecords()
             try requireAllPartitions()
         }

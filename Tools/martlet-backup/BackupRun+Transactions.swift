@@ -25,7 +25,6 @@ extension BackupRun {
     /// A moment whose ends divide no transaction; the last one tried if none comes in time.
     func quietMoment(
         in partitions: [PartitionName],
-        of choice: TopicChoice,
         knownGroups groups: Set<String>
     ) async throws -> Moment {
         var asked = try await askGroups(known: groups)
@@ -41,7 +40,7 @@ extension BackupRun {
         }
         if !moment.busy.isEmpty { (moment.overdue, first.overdue) = (first.ends, first.ends) }
         // Later offsets may stand for results in a new partition, which this run does not copy.
-        return try await hasNewPartitions(choice) ? first : moment
+        return try await hasNewPartitions() ? first : moment
     }
 
     /// What groups have committed, and when to ask again: many groups get only half of the time.
@@ -55,11 +54,19 @@ extension BackupRun {
     }
 
     /// Whether partitions or topics that fit were made since this pass began.
-    func hasNewPartitions(_ choice: TopicChoice) async throws -> Bool {
+    func hasNewPartitions() async throws -> Bool {
         let wanted = state.withLock { $0.wanted }
         let counts = Dictionary(wanted.map { ($0.name, $0.partitions.count) }) { $1 }
-        return try await client.describe(topics: nil).topics.contains {
-            choice.contains($0.name) && !$0.isInternal && $0.partitions.count > counts[$0.name] ?? 0
+        return try await client.describe(topics: nil).topics.contains { topic in
+            counts[topic.name].map { topic.partitions.count > $0 } ?? isNew(topic)
+        }
+    }
+
+    /// Whether a topic fits what the run was asked for, and no earlier pass has had its name.
+    func isNew(_ topic: TopicDescription) -> Bool {
+        state.withLock {
+            !topic.isInternal && $0.ids[topic.name] == nil
+                && $0.choice?.contains(topic.name) == true
         }
     }
 

@@ -13,6 +13,8 @@ final class BackupRun: Sendable {
     struct State {
         var manifest: BackupManifest
         var writers: [PartitionName: BackupWriter] = [:]
+        /// What the first pass was asked for.
+        var choice: TopicChoice?
         /// The topics that this run copies.
         var topics: Set<String> = []
         /// The ids that they had when this run began.
@@ -72,7 +74,7 @@ final class BackupRun: Sendable {
             )
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
-        state.withLock { $0.wanted = topics }
+        state.withLock { ($0.wanted, $0.choice) = (topics, $0.choice ?? choice) }
         let copies = await client.replicationFactors(of: topics)
         let all = topics.flatMap { topic in
             topic.partitions.map { PartitionName(topic.name, $0.id) }
@@ -82,7 +84,7 @@ final class BackupRun: Sendable {
         let chosen = Set(topics.map(\.name))
         let noted = state.withLock { $0.manifest.commits }
         let groups = Set(noted.filter { chosen.contains($0.topic) }.map(\.group))
-        let moment = try await quietMoment(in: partitions, of: choice, knownGroups: groups)
+        let moment = try await quietMoment(in: partitions, knownGroups: groups)
         let latest = moment.ends
         let ends = try await ends(at: moment, of: partitions, from: starts)
         try await refuseReplaced(topics)

@@ -32,7 +32,9 @@ extension ClusterTests {
                 let folder = BackupFolder("\(cluster.directory)/files")
                 try folder.lock().release()
                 let run = try BackupRun(client, folder)
-                try await run.prepare(["t", "rows", "gone"])
+                try await run.prepare(["t", "row*", "gone"])
+                try await cluster.succeed("topic", "create rows2 --partitions 1")
+                try await cluster.succeed("produce", "rows2", input: "3\n")
                 try await cluster.succeed("produce", "rows", input: "2\n")
                 try await cluster.succeed("produce", "t --key-separator =", input: "k=new\n")
                 // Compaction would do the same, but much later.
@@ -55,6 +57,9 @@ extension ClusterTests {
                 // The other topics are as new as that key, and a deleted one stays whole.
                 try await cluster.succeed("restore", "\(folder.path) rows --as later")
                 #expect(try await cluster.succeed("consume", "later -e") == "1\n2\n")
+                // So is one that fits and was made meanwhile.
+                try await cluster.succeed("restore", "\(folder.path) rows2 --as added")
+                #expect(try await cluster.succeed("consume", "added -e") == "3\n")
                 #expect(try folder.manifest().lacks.isEmpty)
             }
         }
@@ -75,14 +80,13 @@ extension ClusterTests {
                 let folder = BackupFolder("\(cluster.directory)/files")
                 try folder.lock().release()
                 let run = try BackupRun(client, folder)
-                try await run.prepare(["t"])
+                try await run.prepare(["*"])
                 try await cluster.succeed("produce", "t --key-separator =", input: "k=new\n")
                 try await cluster.succeed("topic", "trim t --partition 0 --before 1 --yes")
                 try await run.copyRecords()
-                let all = TopicChoice(["*"], takesReserved: true)
-                #expect(try await !run.hasNewPartitions(all))
+                #expect(try await !run.hasNewPartitions())
                 try await cluster.succeed("topic", "create late --partitions 1")
-                try await eventually("it sees the topic") { try await run.hasNewPartitions(all) }
+                try await eventually("it sees the topic") { try await run.hasNewPartitions() }
                 try await cluster.succeed("topic", "delete t --yes")
                 try await eventually("the broker has forgotten the topic") {
                     try await client.describe(topics: nil).topics.allSatisfy { $0.name != "t" }
