@@ -137,7 +137,8 @@ struct Remove: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "there is no such rule\(names)",
-                    advice: "`martlet acl list \(user.name)` shows which there are."
+                    advice: "`martlet acl list \(ShellWord.last(user.name))` shows which "
+                        + "there are."
                 )
             }
         }

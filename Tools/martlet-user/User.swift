@@ -99,7 +99,7 @@ struct Create: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "there is a user '\(user)' already",
-                    advice: "`martlet user passwd \(user)` changes the password."
+                    advice: "`martlet user passwd \(ShellWord.last(user))` changes the password."
                 )
             }
             print("created user '\(user)'")
@@ -176,7 +176,7 @@ struct Delete: ToolCommand {
         let rules =
             count == 1 ? "1 rule of '\(user)' remains" : "\(count) rules of '\(user)' remain"
         Terminal.say("martlet user: \(rules), and would hold for a new user of that name")
-        Terminal.say("  To remove all: martlet acl remove \(user) --all")
+        Terminal.say("  To remove all: martlet acl remove --all \(ShellWord.last(user))")
     }
 }
 

@@ -31,6 +31,20 @@ extension ClusterTests {
             throw HarnessError("the cluster does not use level 8")
         }
 
+        @Test func `advised commands quote the name of a user`() async throws {
+            try await TestCluster.run("user-advice", Self.oneBroker) { cluster in
+                let name = "a;b"
+                _ = try await Self.run(cluster, "user", "create", name, input: "secret\n")
+                let twice = try await Self.run(cluster, "user", "create", name, input: "other\n")
+                #expect(twice.errors.contains(" 'a;b'` changes"), "\(twice.report)")
+                let none = try await Self.run(cluster, "acl", "remove", name, "--read", "t")
+                #expect(none.errors.contains(" 'a;b'` shows"), "\(none.report)")
+                _ = try await Self.run(cluster, "acl", "allow", name, "--read", "t")
+                let deleted = try await Self.run(cluster, "user", "delete", name)
+                #expect(deleted.errors.contains("--all 'a;b'\n"), "\(deleted.report)")
+            }
+        }
+
         @Test func `users are made, listed, changed and deleted`() async throws {
             try await TestCluster.run("user-verb", Self.oneBroker) { cluster in
                 let created = try await Self.run(
