@@ -18,7 +18,13 @@ extension ClusterDescription {
     ///
     /// Not every copy need have a vote: after a recovery and during a move, fewer than half of them
     /// may be the quorum. So a partition that has a leader needs its last two copies in sync.
-    public func partitionsAtRisk(withoutBroker broker: Int32) -> [QuorumAtRisk] {
+    ///
+    /// - Parameter moves: those under way; the copies from before a move must keep a quorum, too.
+    public func partitionsAtRisk(
+        withoutBroker broker: Int32,
+        moves: [ReassignmentDescription] = []
+    ) -> [QuorumAtRisk] {
+        let adding = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
         let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
         let hanging = brokers.filter { $0.condition?.hasHangingWrites == true }.map(\.id)
         return topics.flatMap { topic in
@@ -30,15 +36,19 @@ extension ClusterDescription {
                 let running = partition.replicas.filter { !partition.offline.contains($0) }
                 let roomy = live.filter { !full.contains($0) }
                 let voters = partition.leader < 0 ? [live] : [live, running, roomy]
+                let name = PartitionName(topic.name, partition.id)
+                let added = adding[name] ?? []
+                let former = partition.replicas.filter { !added.contains($0) }
                 let isAtRisk = voters.contains {
                     Self.losesQuorum(members: partition.replicas, live: $0, without: broker)
+                        || Self.losesQuorum(members: former, live: $0, without: broker)
                 }
                 let isAmongLast =
                     partition.leader >= 0 && partition.replicas.count > 2 && live.count <= 2
                     && live.contains(broker)
                 guard isAtRisk || isAmongLast else { return nil }
                 return QuorumAtRisk(
-                    partition: PartitionName(topic.name, partition.id),
+                    partition: name,
                     missing: partition.replicas.filter { !live.contains($0) && !full.contains($0) },
                     full: partition.replicas.filter(full.contains)
                 )

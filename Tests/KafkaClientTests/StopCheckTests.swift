@@ -92,6 +92,24 @@ import Testing
         #expect(!atRisk([1, 2, 3, 4, 5, 6], [1, 2, 3], without: 2))
     }
 
+    @Test func `a move does not hide that three of five copies are left`() {
+        let moving: [(replicas: [Int32], adding: [Int32], offline: [Int32])] = [
+            ([1, 2, 3, 4, 5, 6], [6], [4, 5, 6]), ([1, 2, 3, 4, 5, 6, 7], [6, 7], [4, 5]),
+        ]
+        for (replicas, adding, offline) in moving {
+            var cluster = self.cluster([(replicas, [1, 2, 3])])
+            cluster.topics[0].partitions[0].offline = offline
+            let move = ReassignmentDescription(
+                partition: PartitionName("orders", 0),
+                replicas: replicas,
+                adding: adding,
+                removing: [5]
+            )
+            #expect(cluster.partitionsAtRisk(withoutBroker: 1, moves: [move]).count == 1)
+            #expect(cluster.partitionsAtRisk(withoutBroker: 6, moves: [move]).isEmpty)
+        }
+    }
+
     @Test func `a leader and a copy that lags are both needed while the third is away`() {
         var cluster = self.cluster([([1, 2, 3], [1])])
         cluster.topics[0].partitions[0].offline = [2]

@@ -71,7 +71,8 @@ struct CanStop: ToolCommand {
             print("no: \(partitions) \(lost.count == 1 ? "has" : "have") no leader now")
             return try refuse(because: lost)
         }
-        var risks = description.partitionsAtRisk(withoutBroker: id)[...]
+        let moves = (try? await client.reassignments()) ?? []
+        var risks = description.partitionsAtRisk(withoutBroker: id, moves: moves)[...]
         // A copy that is not in sync may have no vote at all. Each question is a request, and the
         // first copy that has one decides.
         let end = ContinuousClock.now + Self.askingMax
