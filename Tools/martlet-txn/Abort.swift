@@ -53,6 +53,9 @@ struct Abort: ToolCommand {
         }
     }
 
+    private static let endsLater =
+        "It ends once the leaders of all its partitions answer: martlet cluster doctor"
+
     private func abort(_ id: String, _ client: ClusterClient) async throws {
         let transaction = try await client.described(id)
         guard transaction.isOpen else {
@@ -63,8 +66,7 @@ struct Abort: ToolCommand {
             throw ToolFailure(
                 .refused,
                 "the transaction of '\(id)' is committed already",
-                advice: "It ends once the leaders of all its partitions answer: "
-                    + "martlet cluster doctor"
+                advice: Self.endsLater
             )
         }
         try confirm("Abort the transaction of '\(id)' and shut its producer out?")
@@ -79,7 +81,19 @@ struct Abort: ToolCommand {
                 )
             }
         }
-        try await client.abort(transaction: transaction)
+        do {
+            try await client.abort(transaction: transaction)
+        } catch KafkaClientError.refused(.concurrentTransactions, let message) {
+            // The coordinator gives this answer, too, while it carries the abort out.
+            guard try await client.described(id).state == "PrepareAbort" else {
+                throw KafkaClientError.refused(.concurrentTransactions, message: message)
+            }
+            throw ToolFailure(
+                .refused,
+                "the transaction of '\(printable(id))' is aborted, but not yet in all partitions",
+                advice: Self.endsLater
+            )
+        }
         print("aborted the transaction of '\(printable(id))'")
     }
 

@@ -81,6 +81,33 @@ extension ClusterTests {
             }
         }
 
+        @Test func `an abort that waits for a partition is not called refused`() async throws {
+            var shape = ClusterShape()
+            shape.brokerSettings["transaction_topic_partitions"] = "1"
+            try await TestCluster.run("txn-waits", shape) { cluster in
+                try await cluster.succeed("topic", "create orders --replication-factor 1")
+                let output = "\(cluster.directory)/producer.out"
+                let producer = try ChildProcess(
+                    Places.python,
+                    [script("open_transaction.py"), cluster.bootstrap, "orders", "copy-1"],
+                    environment: commandEnvironment(),
+                    output: output,
+                    errors: "/dev/null"
+                )
+                defer { producer.end() }
+                try await eventually("its record is acknowledged", within: .seconds(60)) {
+                    readFile(output) == "open\n"
+                }
+                _ = try await cluster.partitionsInSync("__transaction_state")
+                let only = try #require(try await cluster.partitionsInSync("orders").first).leader
+                for id in 1...3 where id == only { cluster.broker(id).send(SIGKILL) }
+                try await eventually("the tool says what it has done", within: .seconds(60)) {
+                    let abort = try await cluster.attempt("txn", "abort copy-1 --yes --timeout 3")
+                    return abort.errors.contains("is aborted, but not yet in all partitions")
+                }
+            }
+        }
+
         @Test func `an open transaction is found, described and aborted`() async throws {
             try await TestCluster.run("txn-verbs") { cluster in
                 func run(_ arguments: String...) async throws -> CommandResult {
