@@ -189,10 +189,11 @@ final class ClientQuotas {
     ) -> ConnectionLimits.Refusal? {
         guard !areNone else { return nil }
         let clients = QuotaEntity(address: QuotaSubject(name: address))
-        // A listener at [::] sees the client 10.0.0.1 as ::ffff:10.0.0.1.
+        // A listener at [::] sees the client 10.0.0.1 as ::ffff:10.0.0.1. A quota may name either.
         let prefix = "::ffff:"
         let plain = address.hasPrefix(prefix) ? String(address.dropFirst(prefix.count)) : address
-        let own = byEntity[clients] ?? byEntity[QuotaEntity(address: QuotaSubject(name: plain))]
+        let other = plain == address ? prefix + address : plain
+        let own = byEntity[clients] ?? byEntity[QuotaEntity(address: QuotaSubject(name: other))]
         let quota = own ?? byEntity[QuotaEntity(address: .others)]
         guard let limit = quota?.limit(.connection) else { return nil }
         let key = QuotaBuckets.Key(kind: .connection, clients: clients, limit: limit)

@@ -350,7 +350,7 @@ struct ClientQuotaTests {
         let now = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
         #expect(quotas.refusal(ofConnectionFrom: "10.0.0.1", at: now) == nil)
         var cluster = ClusterMetadata()
-        for (name, limit) in [(nil, "1"), ("10.0.0.2", "100")] {
+        for (name, limit) in [(nil, "1"), ("10.0.0.2", "100"), ("::ffff:10.0.0.4", "100")] {
             let change = ClientQuotaChange(
                 entity: QuotaEntity(address: QuotaSubject(name: name)),
                 limits: ConfigDelta(
@@ -366,6 +366,7 @@ struct ClientQuotaTests {
         #expect(admitted("10.0.0.1", at: now) == 11)
         #expect(admitted("10.0.0.2", at: now) == 100)
         #expect(admitted("::ffff:10.0.0.2", at: now) == 100, "as a listener at [::] sees it")
+        #expect(admitted("10.0.0.4", at: now) == 100, "named as such a listener sees it")
         #expect(admitted("10.0.0.3", at: now) == 11, "each has its own")
         #expect(admitted("10.0.0.1", at: now + .seconds(3)) == 3)
     }
