@@ -55,7 +55,27 @@ extension ClusterClient {
         if let error = KafkaClientError(code: response.errorCode, message: response.errorMessage) {
             throw error
         }
-        return response.topics.flatMap { topic in
+        return Self.moves(in: response)
+    }
+
+    /// The moves that any broker knows of; no certain broker has to be there for that.
+    ///
+    /// - Parameter patiently: whether to ask again after a failure that may pass.
+    public func knownReassignments(
+        patiently: Bool = true
+    ) async throws(KafkaClientError) -> [ReassignmentDescription] {
+        let response: ListPartitionReassignmentsResponse = try await askBroker(
+            .listPartitionReassignments,
+            ListPartitionReassignmentsRequest(),
+            patiently: patiently
+        ) { ($0.errorCode, $0.errorMessage) }
+        return Self.moves(in: response)
+    }
+
+    private static func moves(
+        in response: ListPartitionReassignmentsResponse
+    ) -> [ReassignmentDescription] {
+        response.topics.flatMap { topic in
             topic.partitions.map {
                 ReassignmentDescription(
                     partition: PartitionName(topic.name, $0.partitionIndex),
@@ -78,7 +98,9 @@ extension ClusterClient {
             return topic.partitions.contains { $0.inSync.count < most }
         }
         var wanted: [PartitionName: Int] = [:]
-        if mayMove, let found = try? await copiesAfterMoves() { wanted = found }
+        if mayMove, let moves = try? await knownReassignments(patiently: false) {
+            for move in moves { wanted[move.partition] = move.replicas.count - move.removing.count }
+        }
         var factors: [String: Int16] = [:]
         for topic in topics {
             let counts: [Int] = topic.partitions.map {
@@ -87,22 +109,5 @@ extension ClusterClient {
             factors[topic.name] = Int16(clamping: max(1, counts.max() ?? 1))
         }
         return factors
-    }
-
-    /// How many copies the partitions that move will have; any broker is asked, and only once.
-    private func copiesAfterMoves() async throws(KafkaClientError) -> [PartitionName: Int] {
-        let response: ListPartitionReassignmentsResponse = try await askBroker(
-            .listPartitionReassignments,
-            ListPartitionReassignmentsRequest(),
-            patiently: false
-        ) { ($0.errorCode, $0.errorMessage) }
-        var counts: [PartitionName: Int] = [:]
-        for topic in response.topics {
-            for move in topic.partitions {
-                let name = PartitionName(topic.name, move.partitionIndex)
-                counts[name] = move.replicas.count - move.removingReplicas.count
-            }
-        }
-        return counts
     }
 }

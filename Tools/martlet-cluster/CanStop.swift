@@ -71,7 +71,7 @@ struct CanStop: ToolCommand {
             print("no: \(partitions) \(lost.count == 1 ? "has" : "have") no leader now")
             return try refuse(because: lost)
         }
-        let moves = (try? await client.reassignments()) ?? []
+        let moves = try await client.knownReassignments()
         var risks = description.partitionsAtRisk(withoutBroker: id, moves: moves)[...]
         // A copy that is not in sync may have no vote at all. Each question is a request, and the
         // first copy that has one decides.
