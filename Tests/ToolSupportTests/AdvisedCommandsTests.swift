@@ -16,6 +16,7 @@ struct AdvisedCommandsTests {
         "martlet cluster replace-broker^ 3; or: martlet cluster decommission^ 3",
         "  The broker's journal (martlet topic recover^ -- -a), or `martlet cluster doctor^`.",
         "martlet topic recover: 'a' waits: martlet txn abort^ 'b c'",
+        "martlet acl allow --context ADMIN USER --read a, then martlet topic list^",
         "martlet topic: see `martlet topic --help`",
         "martlet cluster recover-controllers --help, martlet log verify, martlet cert renew",
     ])

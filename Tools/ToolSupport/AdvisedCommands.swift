@@ -29,6 +29,8 @@ public enum AdvisedCommands {
             // With a colon it says who speaks.
             guard name.first?.isLowercase == true, rest.first != ":", takesCluster(verb, name)
             else { continue }
+            // One that names a context already is for another user.
+            if words.dropFirst(place + 1).first == "--context" { continue }
             words[place] = "\(name) \(options)\(rest)"
         }
         return words.joined(separator: " ")

@@ -162,9 +162,11 @@ extension KafkaClientError {
             "User, password and mechanism stand in ~/.config/martlet/client.yaml: man martlet"
         case .refused(.topicAuthorizationFailed, _), .refused(.groupAuthorizationFailed, _),
             .refused(.clusterAuthorizationFailed, _):
-            "`martlet acl explain USER OPERATION RESOURCE` says which rule decides."
+            "An administrator can ask which rule decides: "
+                + "martlet acl explain --context ADMIN USER OPERATION RESOURCE"
         case .refused(.transactionalIDAuthorizationFailed, _):
-            "`martlet acl allow USER --transactional-id ID` gives the right to use that id."
+            "An administrator can allow it: "
+                + "martlet acl allow --context ADMIN USER --transactional-id ID"
         case .refused(.topicAlreadyExists, _):
             "Delete it first (martlet topic delete), or keep it (topic create --if-not-exists)."
         case .refused(.invalidConfig, let message?) where message.hasPrefix("Unknown topic config"):

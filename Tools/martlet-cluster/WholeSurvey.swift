@@ -17,7 +17,7 @@ extension ClusterClient {
             throw ToolFailure(
                 .hidden,
                 "this user may not see all of the cluster",
-                advice: "Somebody who may can allow it: martlet acl allow USER "
+                advice: "An administrator can allow it: martlet acl allow --context ADMIN USER "
                     + "--operation describe describe-configs --on cluster '*'"
             )
         }

@@ -44,6 +44,7 @@ extension ClusterTests {
                 for question in [["status"], ["health"], ["doctor"], ["can-stop", "1"]] {
                     let hidden = try await cluster.tool(as: app, "cluster", question)
                     #expect(hidden.exit == .status(77), "\(question): \(hidden.report)")
+                    #expect(hidden.errors.contains("allow --context ADMIN "), "\(hidden.report)")
                 }
                 let stranger = ToolUser.named("app", password: "open sesam")
                 let wrong = try await cluster.tool(as: stranger, "topic", ["list"])
