@@ -182,9 +182,24 @@ private final class Losses: Sendable {
         state.withLock {
             $0.count += report.tags.count
             $0.lines.add(report.tags)
-            $0.first = $0.first ?? error
+            $0.first = $0.first ?? Self.naming(lines: report.tags, in: error)
             $0.mayExist = $0.mayExist || report.mayExist
         }
+    }
+
+    /// Puts lines in the place of "records 0, 7: ", by which a broker counts within a batch.
+    private static func naming(lines: [UInt64], in error: KafkaClientError) -> KafkaClientError {
+        guard case .refused(let code, let message?) = error,
+            let colon = message.firstIndex(of: ":")
+        else { return error }
+        let words = message[..<colon].split { $0 == " " || $0 == "," }
+        let places = words.dropFirst().compactMap { Int($0) }.filter(lines.indices.contains)
+        guard words.first == "record" || words.first == "records", !places.isEmpty,
+            places.count == words.count - 1
+        else { return error }
+        var wrong = LineNumbers()
+        wrong.add(places.map { lines[$0] })
+        return .refused(code, message: "a batch fails at line \(wrong)\(message[colon...])")
     }
 
     /// Says once that records are lost: the input may never end.

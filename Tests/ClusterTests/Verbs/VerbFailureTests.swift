@@ -49,6 +49,7 @@ extension ClusterTests {
                 #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
                 try await Self.listToFullDisk(cluster)
                 try await Self.produceLargeBatch(cluster)
+                try await Self.produceWithoutKey(cluster)
                 try await Self.produceWithoutAnswers(cluster)
                 try await Self.failBackup(cluster)
                 try await Self.restoreOldRecords(cluster)
@@ -77,6 +78,15 @@ extension ClusterTests {
             #expect(refused.errors.contains("--batch-size"), "\(refused.report)")
             #expect(refused.errors.contains("(line 1-"), "\(refused.report)")
             try await cluster.succeed("produce", "tight --batch-size 1000", input: lines)
+        }
+
+        /// The line that is wrong is named, and not its place in a batch.
+        private static func produceWithoutKey(_ cluster: TestCluster) async throws {
+            let settings = "--partitions 1 --config cleanup.policy=compact"
+            try await cluster.succeed("topic", "create keyed \(settings)")
+            let lines = "a:1\nno key\nb:2\n"
+            let done = try await cluster.attempt("produce", "keyed --key-separator :", input: lines)
+            #expect(done.errors.contains("fails at line 2: "), "\(done.report)")
         }
 
         /// The tool does not end while its records still wait to be sent, or to be read.
