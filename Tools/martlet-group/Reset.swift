@@ -107,8 +107,8 @@ struct Reset: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "group '\(name)' has committed nothing in the topics that this user sees",
-                    advice: "Name the topics: martlet group reset \(ShellWord.of(name)) TOPIC "
-                        + "--to earliest"
+                    advice: "Name the topics: martlet group reset --to earliest "
+                        + "\(ShellWord.last(name)) TOPIC"
                 )
             }
             let topics = Set(partitions.map(\.topic)).sorted()

@@ -45,6 +45,12 @@ extension ClusterTests {
                 #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
                 let beyond = try await cluster.attempt("consume", "orders --from 99")
                 #expect(beyond.errors.contains("orders/0 does not have"), "\(beyond.report)")
+                // The # hides the option that would be added behind the name.
+                let bare = try await cluster.attempt(
+                    "group",
+                    "reset \(cluster.choice) --to 0 -- -g #"
+                )
+                #expect(bare.errors.contains("--to earliest -- -g TOPIC"), "\(bare.report)")
                 let unread = try await cluster.attempt("produce", "orders < /")
                 #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
                 try await Self.listToFullDisk(cluster)
