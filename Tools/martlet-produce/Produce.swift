@@ -229,6 +229,12 @@ private final class Losses: Sendable {
         if case .refused(.messageTooLarge, _) = first, state.count > 1 {
             advice += " The limit counts for a whole batch: a smaller --batch-size may help."
         }
+        if case .refused(.coordinatorNotAvailable, _) = first {
+            advice += """
+                 The brokers have no producer id left, and need a controller for more: see \
+                martlet cluster doctor. With --no-idempotence no id is needed.
+                """
+        }
         throw ToolFailure(
             first.isUnreachable ? .unreachable : .refused,
             "\(Words.count(state.count, "record")) of \(Words.grouped(total)) not written "

@@ -158,6 +158,27 @@ extension ClusterTests {
             #expect(late.errors.contains("offsets 0 to 1 of brief-0 were deleted"))
         }
 
+        @Test func `a producer that gets no id is told what helps`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("no-producer-id", shape) { cluster in
+                try await cluster.succeed("topic", "create orders --partitions 1")
+                try await cluster.succeed("produce", "orders", input: "a\n")
+                _ = try await cluster.broker(1).stop()
+                cluster.controllers[0].send(SIGKILL)
+                try cluster.broker(1).start()
+                try await eventually("the advice is given", within: .seconds(60)) {
+                    let done = try await cluster.attempt(
+                        "produce",
+                        "orders --timeout 2",
+                        input: "b"
+                    )
+                    return done.errors.contains("With --no-idempotence")
+                }
+                try await cluster.succeed("produce", "orders --no-idempotence", input: "b\n")
+            }
+        }
+
         @Test func `a restore heeds the compaction and the limit of its cluster`() async throws {
             var shape = ClusterShape()
             shape.brokers = 1
