@@ -96,7 +96,7 @@ struct CanStop: ToolCommand {
             if thin > 0 {
                 print(
                     "but \(Words.count(thin, "partition")) with one or two copies cannot be "
-                        + "written while it is away"
+                        + "written, and perhaps not read, while it is away"
                 )
             }
             return
