@@ -110,6 +110,11 @@ private struct PartitionProduce {
     let part: Int
     let acknowledgement: Acknowledgement
 
+    /// Whether the producer would send a refused batch again; with `acks=0` it would be lost.
+    private var hearsRefusals: Bool {
+        if case .appended = acknowledgement { false } else { true }
+    }
+
     /// Finds the partition and checks the batch.
     func begin(in topic: HostedTopic?, _ topicPart: Int) {
         let number = produces.partitionNumber(of: part)
@@ -176,7 +181,7 @@ private struct PartitionProduce {
         var batch = RecordInspector.Batch(records, header, partition.recordRules)
         if batch.rules.delays != nil || batch.rules.limitsTimes {
             // In this order: the wait may end between the two.
-            batch.rules.delays?.knowsTime = !broker.shard.awaitsClusterTime
+            batch.rules.delays?.knowsTime = !(hearsRefusals && broker.shard.awaitsClusterTime)
             batch.now = broker.shard.delays.now()
         }
         if let result = broker.shard.inspector.inspectAtOnce(batch, of: client) {

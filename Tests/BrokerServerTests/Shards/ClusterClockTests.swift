@@ -114,6 +114,14 @@ extension Shard {
         #expect(early.errorCode == KafkaError.notLeaderOrFollower.rawValue)
         #expect(try await ServingTests.produce(client, "t", testBatch(["plain"])).errorCode == 0)
 
+        // With acks=0 nobody would send it again. A refusal would close the connection.
+        let mixed = try SampleRecord.batch([
+            SampleRecord("y", ["martlet-delay": "1h"]), SampleRecord("z"),
+        ])
+        let unanswered = ServingTests.produceRequest("t", 0, mixed, acks: 0)
+        try await client.push(TestClient.frame(.produce, 9, unanswered))
+        #expect(try await ServingTests.produce(client, "t", testBatch(["last"])).baseOffset > 1)
+
         try await broker.reference.run { $0.shard.noteClusterTime($0.unixMilliseconds) }
         #expect(try await ServingTests.produce(client, "t", delayed).errorCode == 0)
         try await broker.stop()
