@@ -32,6 +32,7 @@ extension BackupRun {
             // The newer offsets of groups may stand for results in a topic that was made meanwhile.
             let added = try await client.describe(topics: nil).topics.filter(isNew).map(\.name)
             try await prepare(Array(left) + added)
+            await tellOfNotCopied()
             try await copyRecords()
             try requireAllPartitions()
         }

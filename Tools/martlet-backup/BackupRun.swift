@@ -17,6 +17,8 @@ final class BackupRun: Sendable {
         var choice: TopicChoice?
         /// The topics that this run copies.
         var topics: Set<String> = []
+        /// Those of which it has said what is not copied.
+        var toldOf: Set<String> = []
         /// The ids that they had when this run began.
         var ids: [String: UniqueID] = [:]
         /// The topics of the last pass, also if it has failed before it copied anything.
@@ -411,9 +413,11 @@ final class BackupRun: Sendable {
         state.withLock { $0.manifest = manifest }
     }
 
-    /// Says what the topics of this run have that no backup holds.
+    /// Says what the topics of this run have that no backup holds; once for each topic.
     func tellOfNotCopied() async {
-        let (manifest, topics) = state.withLock { ($0.manifest, $0.topics) }
+        let (manifest, topics) = state.withLock { ($0.manifest, $0.topics.subtracting($0.toldOf)) }
+        guard !topics.isEmpty else { return }
+        state.withLock { $0.toldOf.formUnion(topics) }
         let partitions = manifest.topics.filter { topics.contains($0.name) }.flatMap { topic in
             topic.partitions.filter { $0.missedSince == nil }
                 .map { PartitionName(topic.name, $0.id) }

@@ -3,6 +3,7 @@ import ClusterHarness
 import Disk
 import KafkaClient
 import Model
+import Synchronization
 import Testing
 import ToolSupport
 
@@ -60,6 +61,7 @@ extension ClusterTests {
                 // So is one that fits and was made meanwhile.
                 try await cluster.succeed("restore", "\(folder.path) rows2 --as added")
                 #expect(try await cluster.succeed("consume", "added -e") == "3\n")
+                #expect(run.state.withLock { $0.toldOf }.contains("rows2"))
                 #expect(try folder.manifest().lacks.isEmpty)
             }
         }
