@@ -69,7 +69,7 @@ extension ClusterController {
                 in: metadata
             )
         }
-        try Self.requireMajorities(assignments, metadata)
+        try Self.requireMajorities(assignments, from: 0, metadata)
         try requireUnusedGroupIDs()
         // The internal topics are needed even on full brokers.
         if !valid.name.isInternal { try placing.checkCapacity(for: assignments, in: metadata) }
@@ -96,11 +96,14 @@ extension ClusterController {
     /// Throws if the majority of a partition's copies would be on brokers that are offline.
     ///
     /// A minority may be offline: its replicas start when their brokers are back.
+    ///
+    /// - Parameter first: the number of the first of these partitions.
     private static func requireMajorities(
         _ assignments: [[BrokerID]],
+        from first: Int,
         _ metadata: ClusterMetadata
     ) throws(RequestFailure) {
-        for (partition, brokers) in assignments.enumerated() {
+        for (partition, brokers) in zip(first..., assignments) {
             let away = brokers.filter { metadata.broker($0)?.isOnline != true }
             guard away.count * 2 >= brokers.count else { continue }
             throw RequestFailure(
@@ -319,7 +322,7 @@ extension ClusterController {
                 in: metadata
             )
         }
-        try Self.requireMajorities(assignments, metadata)
+        try Self.requireMajorities(assignments, from: count, metadata)
         try requireUnusedGroupIDs()
         try placing.checkCapacity(for: assignments, in: metadata)
         guard !validateOnly else { return }

@@ -146,6 +146,21 @@ import Testing
         #expect(try await world.createTopic("single", replicas: 1).errorCode == 0)
     }
 
+    @Test func `an added partition without a living majority is refused by its number`()
+        async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 2, replicas: 1)
+        try await world.lose(3)
+        var increase = PartitionIncrease(name: "orders", count: 3)
+        increase.assignments = ["2": [3]]
+        let response = try await world.controller.createPartitions(
+            ControllerCreatePartitionsRequest(topics: [increase])
+        )
+        #expect(response.topics.first?.message.contains("of partition 2 must be alive") == true)
+    }
+
     @Test func `a late deletion spares the next topic of that name`() async throws {
         let world = await World()
         try await world.registerAll()
