@@ -25,7 +25,8 @@ extension BackupRun {
                 Terminal.say(
                     """
                     martlet backup: warning: '\(name)' was deleted after it was copied. The other \
-                    topics get newer records, whose transactions may lack their part in it
+                    topics get newer records, and groups newer offsets. What their transactions \
+                    and programs have written to that name since is missing
                     """
                 )
             }
