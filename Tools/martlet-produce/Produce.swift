@@ -231,8 +231,8 @@ private final class Losses: Sendable {
         }
         if case .refused(.coordinatorNotAvailable, _) = first {
             advice += """
-                 The brokers have no producer id left, and need a controller for more: see \
-                martlet cluster doctor. With --no-idempotence no id is needed.
+                 The brokers that were asked have no producer id left, and need a controller for \
+                more: see martlet cluster doctor. With --no-idempotence no id is needed.
                 """
         }
         throw ToolFailure(
