@@ -45,14 +45,7 @@ extension ClusterTests {
         @Test func `a yes does not count for a transaction that has ended`() async throws {
             try await TestCluster.run("late-abort") { cluster in
                 try await cluster.create("orders", partitions: 1)
-                let output = "\(cluster.directory)/producer.out"
-                let producer = try ChildProcess(
-                    Places.python,
-                    [script("open_transaction.py"), cluster.bootstrap, "orders", "copy-1"],
-                    environment: commandEnvironment(),
-                    output: output,
-                    errors: output
-                )
+                let producer = try await cluster.openTransaction()
                 defer { producer.end() }
                 try await eventually("the transaction is open", within: .seconds(60)) {
                     try await cluster.attempt("txn", "list").output.contains("copy-1")

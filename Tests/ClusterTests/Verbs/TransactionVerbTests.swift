@@ -2,6 +2,29 @@ import ClusterHarness
 import Glibc
 import Testing
 
+extension TestCluster {
+    /// Starts the producer `copy-1`, and waits until its open transaction has a record in `orders`.
+    func openTransaction() async throws -> ChildProcess {
+        let output = "\(directory)/producer.out"
+        let producer = try ChildProcess(
+            Places.python,
+            [ClusterTests.path("open_transaction.py"), bootstrap, "orders", "copy-1"],
+            environment: commandEnvironment(),
+            output: output,
+            errors: "\(directory)/producer.err"
+        )
+        do {
+            try await eventually("its record is acknowledged", within: .seconds(60)) {
+                readFile(output) == "open\n"
+            }
+        } catch {
+            producer.end()
+            throw error
+        }
+        return producer
+    }
+}
+
 extension ClusterTests {
     /// What an operator does with transactions.
     @Suite("The verbs of martlet txn")
@@ -44,18 +67,8 @@ extension ClusterTests {
                         input: "x\n"
                     )
                 }
-                let output = "\(cluster.directory)/producer.out"
-                let producer = try ChildProcess(
-                    Places.python,
-                    [script("open_transaction.py"), cluster.bootstrap, "orders", "copy-1"],
-                    environment: commandEnvironment(),
-                    output: output,
-                    errors: "/dev/null"
-                )
+                let producer = try await cluster.openTransaction()
                 defer { producer.end() }
-                try await eventually("its record is acknowledged", within: .seconds(60)) {
-                    readFile(output) == "open\n"
-                }
                 // Only the leader is sure to have that record.
                 let last = try #require(try await cluster.partitionsInSync("orders").first).leader
                 for id in 1...3 where id != last { cluster.broker(id).send(SIGKILL) }
@@ -86,21 +99,11 @@ extension ClusterTests {
             shape.brokerSettings["transaction_topic_partitions"] = "1"
             try await TestCluster.run("txn-waits", shape) { cluster in
                 try await cluster.succeed("topic", "create orders --replication-factor 1")
-                let output = "\(cluster.directory)/producer.out"
-                let producer = try ChildProcess(
-                    Places.python,
-                    [script("open_transaction.py"), cluster.bootstrap, "orders", "copy-1"],
-                    environment: commandEnvironment(),
-                    output: output,
-                    errors: "/dev/null"
-                )
+                let producer = try await cluster.openTransaction()
                 defer { producer.end() }
-                try await eventually("its record is acknowledged", within: .seconds(60)) {
-                    readFile(output) == "open\n"
-                }
                 _ = try await cluster.partitionsInSync("__transaction_state")
                 let only = try #require(try await cluster.partitionsInSync("orders").first).leader
-                for id in 1...3 where id == only { cluster.broker(id).send(SIGKILL) }
+                cluster.broker(only).send(SIGKILL)
                 try await eventually("the tool says what it has done", within: .seconds(60)) {
                     let abort = try await cluster.attempt("txn", "abort copy-1 --yes --timeout 3")
                     return abort.errors.contains("is aborted, but not yet in all partitions")
@@ -118,14 +121,7 @@ extension ClusterTests {
                     )
                 }
                 try await cluster.create("orders", partitions: 1)
-                let output = "\(cluster.directory)/producer.out"
-                let producer = try ChildProcess(
-                    Places.python,
-                    [script("open_transaction.py"), cluster.bootstrap, "orders", "copy-1"],
-                    environment: commandEnvironment(),
-                    output: output,
-                    errors: output
-                )
+                let producer = try await cluster.openTransaction()
                 defer { producer.end() }
                 try await eventually("the transaction is open", within: .seconds(60)) {
                     let listed = try await run("list")
