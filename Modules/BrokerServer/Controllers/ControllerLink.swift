@@ -421,8 +421,12 @@ public actor ControllerLink {
         let isAnswered = answers.contains { (try? $0.get()) != nil }
         if !isAlone { isWarningDue = true }
         note(isAnswered ? .leaderless : .unreachable)
-        // Controllers need more than a second to begin a cluster. That is no trouble.
-        if state.clusterID == nil, isAnswered, quietSearches > 0 {
+        // Controllers need more than a second to begin a cluster, and one that is installed
+        // together with this broker may not listen yet. That is no trouble.
+        let isPortClosed = answers.contains {
+            if case .failure(let error) = $0 { error.isPortClosed } else { false }
+        }
+        if state.clusterID == nil, isAnswered || isPortClosed, quietSearches > 0 {
             quietSearches -= 1
             return
         }

@@ -112,6 +112,28 @@ import Testing
         #expect(reason?.contains("no controller leader answers") == true)
     }
 
+    @Test(arguments: [5, 60])
+    func `a new broker warns of a closed port only if it stays closed`(refusals: Int) async throws {
+        let broker = try await TestBroker.start()
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
+        var configuration = ControllerLink.Configuration.ofFirstBroker()
+        configuration.retryInterval = .milliseconds(1)
+        let controller = Controller(refusals: refusals)
+        let link = ControllerLink(configuration, state: state, logger: broker.log.logger) { _, _ in
+            controller
+        }
+        let work = Task { await link.run(for: broker.reference) }
+        try await eventually("the broker asks to be registered") {
+            controller.orders.load(ordering: .relaxed) > 0
+        }
+        work.cancel()
+        await work.value
+        #expect((broker.log.last("No controller leader answers") != nil) == (refusals == 60))
+        try await broker.stop()
+        executor.stop()
+    }
+
     @Test func `a change that may have been made is not asked for again`() async throws {
         let controller = Controller(refusals: 15, losesAnswers: true)
         #expect(try await Self.ask(controller, waiting: .seconds(30)) != nil)
