@@ -112,7 +112,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         let all = [certificateService] + services
         var runner = DaemonRunner(name: start.name, services: all, logger: logger)
         let reload = settingsReload()
-        runner.reload = { [certificates, logger] in
+        runner.reload = { [certificates, logger, start] in
             // First, so that a mistake in the settings keeps no new certificate waiting.
             var new = certificates.reload().map { "took the new \($0) certificate; " }.joined()
             do {
@@ -120,7 +120,12 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
             } catch {
                 LogLines.tokenKeysRefused(error, logger)
             }
-            return try new + reload.reload().description
+            let report = try reload.reload()
+            // The whole report is a notice, which a higher level hides.
+            if !report.waiting.isEmpty, start.pipeline.level > .notice {
+                LogLines.restartNeeded(for: report.waiting, logger)
+            }
+            return new + report.description
         }
         runner.introduction = "\(settings.introduction); release \(Release.version)"
         runner.control = control

@@ -28,6 +28,10 @@ enum LogLines {
         )
     }
 
+    static func restartNeeded(for keys: [String], _ logger: Logger) {
+        logger.warning("settings: a restart is needed for \(keys.joined(separator: ", "))")
+    }
+
     static func certificateRefused(_ name: String, _ error: TLSError, _ logger: Logger) {
         logger.error(
             "The \(name) certificate stays as it was: \(error)",

@@ -114,6 +114,18 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a journal of warnings shows which settings wait for a restart`() async throws {
+            try await Self.withStoppedBroker("reload-warns") { _, broker in
+                try broker.start()
+                try await broker.waitUntilReady()
+                try broker.addSetting("log_level: warning\ndefault_partitions: 7")
+                broker.send(SIGHUP)
+                try await eventually("the journal names the key") {
+                    broker.logTail.contains("a restart is needed for default_partitions")
+                }
+            }
+        }
+
         /// A cluster whose only broker has been stopped, so that the body starts it as it likes.
         private static func withStoppedBroker(
             _ name: String,
