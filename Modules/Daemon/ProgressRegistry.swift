@@ -42,6 +42,7 @@ public final class ProgressRegistry: Sendable {
     private struct Steps {
         var text: String?
         var hasNew = false
+        var seen = ContinuousClock.now
     }
 
     /// Makes an empty registry.
@@ -56,6 +57,9 @@ public final class ProgressRegistry: Sendable {
 
     /// What ``step(_:)`` was told last.
     var lastStep: String? { steps.withLock { $0.text } }
+
+    /// When a look last found a new step.
+    var lastStepSeen: ContinuousClock.Instant { steps.withLock { $0.seen } }
 
     /// The next service's turn has come, which is progress too.
     func beginSteps() { steps.withLock { $0 = Steps(text: nil, hasNew: true) } }
@@ -158,6 +162,7 @@ public final class ProgressRegistry: Sendable {
     func look(now: ContinuousClock.Instant = .now) -> Look {
         let hasStep = steps.withLock { steps in
             defer { steps.hasNew = false }
+            if steps.hasNew { steps.seen = now }
             return steps.hasNew
         }
         return sources.withLock { sources in

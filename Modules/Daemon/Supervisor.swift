@@ -27,6 +27,10 @@ enum DaemonPhase: Equatable, Sendable {
 final class Supervisor: Sendable {
     /// How much more time is asked for while start or stop makes progress.
     static let moreTime = Duration.seconds(30)
+    /// For so long after its last step a start gets more time, if any of its parts advances.
+    ///
+    /// An event loop also ticks while another part of the start hangs.
+    static let startStepPatience = Duration.seconds(600)
     /// The time between two entries about a start that goes on.
     static let startReportInterval = Duration.seconds(10)
 
@@ -126,7 +130,9 @@ final class Supervisor: Sendable {
     func look(now: ContinuousClock.Instant = .now) {
         let look = progress.look(now: now)
         let phase = state.withLock { $0.phase }
-        if phase != .serving, look.hasAdvanced { notifier.send(.extendTimeout(Self.moreTime)) }
+        if look.hasAdvanced, mayTakeLonger(phase, now) {
+            notifier.send(.extendTimeout(Self.moreTime))
+        }
         if !phase.isAnswering {
             notifier.send(.watchdog)
         } else if look.stalled.isEmpty {
@@ -142,6 +148,12 @@ final class Supervisor: Sendable {
         if phase.isAnswering { probe() }
         sendStatus()
         reportLongStart(now)
+    }
+
+    /// Whether a phase in which some part advances gets more time.
+    private func mayTakeLonger(_ phase: DaemonPhase, _ now: ContinuousClock.Instant) -> Bool {
+        guard case .starting = phase else { return phase != .serving }
+        return progress.lastStepSeen.duration(to: now) < Self.startStepPatience
     }
 
     /// STATUS is not kept, and without systemd nobody sees it: a long start would look like a hang.

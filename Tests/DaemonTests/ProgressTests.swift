@@ -97,6 +97,25 @@ import Testing
         )
     }
 
+    @Test func `a start that hangs beside a ticking loop stops asking for time`() {
+        let recorder = Recorder()
+        let loop = registry.ticking("event loop")
+        let supervisor = recorder.supervisor(registry, watchdog: nil)
+        supervisor.enter(.starting("client listener"))
+        func asksForTime(inMinute minute: Int) -> Bool {
+            let before = recorder.events.count
+            loop.advance()
+            supervisor.look(now: start + .seconds(60 * minute))
+            return recorder.events[before...].contains("EXTEND_TIMEOUT_USEC=30000000")
+        }
+        #expect(asksForTime(inMinute: 0))
+        #expect(asksForTime(inMinute: 9))
+        #expect(!asksForTime(inMinute: 10))
+        registry.step("opened 1 of 2 listeners")
+        #expect(asksForTime(inMinute: 11))
+        #expect(asksForTime(inMinute: 20))
+    }
+
     @Test func `a start says how far it is, and asks for time with each step`() {
         let recorder = Recorder()
         let supervisor = recorder.supervisor(registry, watchdog: nil)
