@@ -13,7 +13,8 @@ extension ClassicGroup {
             if error == .groupMaxSizeReached {
                 actions.append(.noteTooLarge(members: members.count))
             }
-            // A rebalance makes the members name all their protocols, for this client's next try.
+            // Only the protocol in use is known of members that were loaded from the log. In a
+            // rebalance they name all of theirs, so this client's next try can be judged.
             if error == .coordinatorLoadInProgress, state == .stable { prepareRebalance(now) }
         } else if request.memberID.isEmpty {
             joinWithoutID(request, ticket, now)
@@ -45,9 +46,9 @@ extension ClassicGroup {
         if !timeouts.contains(request.sessionTimeout) { return .invalidSessionTimeout }
         // Many protocols would cost much time: each is compared with those of all members.
         if request.protocols.count > settings.protocolsMax { return .inconsistentGroupProtocol }
-        // The type stays when the members have left, and the room for groups does not count it.
+        // An empty group keeps its protocol type, and `GroupRoom` does not count these bytes.
         if request.protocolType.utf8.count > 255 { return .invalidRequest }
-        // The group's record would cut longer ones off.
+        // The group's record stores the length of a name in 16 bits.
         let names = [request.instanceID ?? ""] + request.protocols.map(\.name)
         if names.contains(where: { $0.utf8.count > Int16.max }) { return .invalidRequest }
         if !accepts(request) { return .groupMaxSizeReached }
@@ -260,7 +261,8 @@ extension ClassicGroup {
         _ now: CoordinatorTime
     ) {
         let old = members[member]
-        // A late join would fence the very client that has sent it.
+        // A join from an older connection may have been held up, and its client may have joined
+        // again since. If it were accepted, it would fence that client.
         guard request.trustedSince >= old.trustedSince else {
             return refuse(request, ticket, .coordinatorLoadInProgress)
         }

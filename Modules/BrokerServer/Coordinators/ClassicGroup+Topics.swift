@@ -4,7 +4,8 @@ import NIOCore
 extension ClassicGroup {
     /// Those of some topics that its consumers read; nil if that cannot be told.
     ///
-    /// A short request may ask this of a megabyte of names, so they are neither copied nor hashed.
+    /// The subscriptions may hold a megabyte of names, and any short request may ask this. So their
+    /// names are neither copied nor hashed.
     func topicsInUse(among topics: Set<String>) -> Set<String>? {
         guard !members.isEmpty else { return [] }
         guard protocolType == "consumer", protocolName != nil else { return nil }

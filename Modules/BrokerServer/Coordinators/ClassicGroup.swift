@@ -22,7 +22,8 @@ struct ClassicGroup: Sendable {
         case dead = "Dead"
     }
 
-    /// The first generation of a group waits, so that members that start together join together.
+    /// An empty group waits after the first join, so that members that start together get into the
+    /// same generation.
     struct InitialDelay: Equatable, Sendable {
         var remaining: TimeAmount
         var hasNewMember: Bool
@@ -173,8 +174,9 @@ extension ClassicGroup {
         guard members[member].id != memberID else { return nil }
         // librdkafka forgets its id when its session runs out, and still sends waiting commits.
         guard !memberID.isEmpty else { return .unknownMemberID }
-        // An id that was given during a rebalance is stored only at its end, which the former
-        // coordinator may not have reached. A fenced client gives up; this one joins again.
+        // A new member id is stored only at the end of its rebalance. So the former coordinator may
+        // have given this client an id that the log lacks. After `fencedInstanceID` the client
+        // would give up; after `unknownMemberID` it joins again.
         guard let stored = members[member].storedGeneration, generation ?? .max > stored else {
             return .fencedInstanceID
         }

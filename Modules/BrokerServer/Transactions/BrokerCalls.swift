@@ -27,7 +27,7 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     private var waiting: [BrokerID: Deque<Waiting>] = [:]
     /// The questions of the calls under way; nil for those that were given up.
     private var sent: [BrokerID: [Waiting?]] = [:]
-    /// The brokers that are being asked, or are at the end of this turn.
+    /// The brokers that are being asked, or will be asked at the end of this turn.
     private var asked: Set<BrokerID> = []
     /// The brokers whose last call has failed.
     private var silent: Set<BrokerID> = []

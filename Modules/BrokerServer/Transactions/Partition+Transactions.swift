@@ -94,7 +94,9 @@ extension Partition {
 // MARK: The way into a transaction
 
 extension Partition {
-    /// Lets a batch of a transaction in, which may have to be confirmed first.
+    /// Lets the offsets of a transaction in; its coordinator may have to be asked first.
+    ///
+    /// The batches of producers go through `Partition+Producing.swift` instead.
     ///
     /// - Parameters:
     ///   - addsPartition: whether the coordinator is to add the partition to the transaction.

@@ -20,7 +20,7 @@ struct TransactionConfirmations {
         let epoch: Int16
         /// Whether the coordinator is to add the partition, or only say if it has been added.
         let addsPartition: Bool
-        /// The user whose share the transaction uses; nil where users are not told apart.
+        /// For a commit of offsets, the user whose share the transaction uses; nil for a produce.
         var user: Principal?
     }
 
@@ -54,7 +54,7 @@ struct TransactionConfirmations {
     static let furtherIDsMax = 1_000
     /// After this time the coordinator is asked again; by then every call has failed.
     private static let patience = TimeAmount.seconds(60)
-    /// A longer id is not kept in each partition: the coordinator is asked for every batch.
+    /// A longer id is not kept, to save memory. The coordinator is then asked about every batch.
     private static let keptIDBytesMax = 512
 
     /// By producer and transactional id; no inner table is empty.
@@ -111,7 +111,7 @@ struct TransactionConfirmations {
         _ enter: @escaping (KafkaError) -> Void
     ) -> Wait {
         var name = Name(id: question.transactionalID)
-        // A batch without a transaction names none, and only keeps its place.
+        // A batch outside of transactions has no id: it only waits behind its producer's others.
         if name.id.isEmpty, let other = pending[question.producerID]?.keys.first { name = other }
         guard var known = pending[question.producerID]?.removeValue(forKey: name) else {
             guard !isOneTooMany(question) else { return .refused }

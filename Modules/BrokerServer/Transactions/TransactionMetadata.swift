@@ -53,7 +53,7 @@ typealias PartitionsByTopic = [String: Set<Int32>]
 struct TransactionMetadata: Equatable, Sendable {
     /// The producer that may write now; its epoch is 32,767 only while no client may know it.
     var producer: ProducerIdentity
-    /// The id before the last change, if that has changed it; else -1.
+    /// The former producer id, if the last change has given a new one; else -1.
     var previousProducerID: Int64 = -1
     /// The id from the end of this transaction on, if the epochs of the present one are used up;
     /// else -1.

@@ -218,7 +218,8 @@ enum TransactionRules {
         _ commits: Bool,
         _ now: Int64
     ) -> TransactionStep {
-        // After a restart, Flink repeats in this way a commit that has raised the epoch.
+        // After a restart Flink repeats its last commit with an old version of the request, even if
+        // the first try has raised the epoch.
         if commits, current.state == .completeCommit, current.wasProducer(producer) {
             return .accept
         }

@@ -90,9 +90,9 @@ final class TransactionsPartition {
     private var nextTimeoutCheck = NIODeadline.distantFuture
     private var nextExpirationCheck = NIODeadline.distantFuture
 
-    /// Requests for one id that wait; each is looked at when a change ends.
+    /// The most requests that may wait for one id; each is looked at when a change ends.
     private static let parkedPerIDMax = 100
-    /// Ids that are forgotten at a time.
+    /// The most ids that are forgotten at a time.
     private static let expiredMax = 1_000
 
     /// A request, and the callers that wait for its answer.
@@ -275,7 +275,7 @@ extension TransactionsPartition {
         }
     }
 
-    /// Whether no change of an id is under way.
+    /// Whether no change of an id is under way, and none of its markers either.
     private func isFree(_ id: String) -> Bool {
         changing[id] == nil && store[id]?.state.isPrepared != true
     }

@@ -83,7 +83,8 @@ extension ConsumerGroupCoordinator {
             return GroupRefusal(.unsupportedAssignor, "The assignors are \(names).")
         }
         guard let pattern = request.subscribedTopicRegex, !pattern.isEmpty else { return nil }
-        // The thread that compares the others finds their flaws, and a later heartbeat is refused.
+        // A long pattern is read only on the thread that compares it with the topics. If it is
+        // wrong, a later heartbeat is refused.
         guard NamePattern.isQuickToRead(pattern) else { return nil }
         do { _ = try NamePattern(pattern) } catch {
             return GroupRefusal(pattern: error.description)
@@ -135,7 +136,7 @@ extension MemberHeartbeat {
             } else if epoch < (instanceID == nil ? Self.leaving : Self.away) {
                 "This member cannot have the epoch \(epoch)."
             } else if epoch == Self.joining, memberID.utf8.contains(where: { $0 >= 0x80 }) {
-                // Other texts are slow to hash, and a rebalance hashes all ids several times.
+                // Texts beyond ASCII are slow to hash, and a rebalance hashes all ids many times.
                 "The member id must be ASCII."
             } else if epoch == Self.joining, topics == nil, pattern == nil {
                 "A member that joins says what it subscribes to."

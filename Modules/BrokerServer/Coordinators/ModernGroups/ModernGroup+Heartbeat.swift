@@ -67,10 +67,10 @@ extension ModernGroup {
         let held = member.assignment
         guard beat.epoch > 0, beat.epoch != held.epoch else { return beat.memberID }
         // The answer with the new epoch may have been lost.
-        let ownsNoMore =
+        let ownsNothingElse =
             beat.owned?.allSatisfy { held.assigned[$0] != nil || held.revoking[$0] != nil }
             ?? (kind == .share)
-        guard beat.epoch == held.previousEpoch, ownsNoMore, !member.isAway else {
+        guard beat.epoch == held.previousEpoch, ownsNothingElse, !member.isAway else {
             throw GroupRefusal(.fencedMemberEpoch, "The member's epoch is \(held.epoch).")
         }
         return beat.memberID
@@ -117,7 +117,8 @@ extension ModernGroup {
             || member.subscription.pattern.map { patterns[$0]?.matches == nil } ?? false
         put(member, as: beat.memberID)
         var usual = context.timing.heartbeatInterval
-        // A member that is alone never gets the partitions of another one that leaves.
+        // With quick heartbeats a member soon takes over from one that leaves. A member that is
+        // alone does not need them.
         if members.count > 1, let quick = context.timing.quickInterval {
             usual = min(usual, quick * member.slowness)
         }

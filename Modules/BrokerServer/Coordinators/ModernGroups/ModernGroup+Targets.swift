@@ -315,8 +315,8 @@ extension ModernGroup {
 
     /// Which names a pattern is compared with: those that its members see, and its former matches.
     ///
-    /// A pattern can be made to fail, or to take long, only for names with a certain beginning.
-    /// With that its member could spell out the names of all other topics.
+    /// A pattern can be written to fail, or to take long, only for names with a certain beginning.
+    /// If it were compared with all names, its member could find out hidden ones letter by letter.
     mutating func beginMatching(_ text: String) -> @Sendable (String) -> Bool {
         var byKey: [String: TopicVisibility] = [:]
         for member in members.values where member.subscription.pattern == text {

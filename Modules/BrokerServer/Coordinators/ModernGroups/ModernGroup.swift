@@ -17,7 +17,7 @@ struct ModernMember: Sendable {
     var stepEnd = NIODeadline.distantFuture
     /// Until when it may wait to get its first partitions all at once; nil while none is free.
     var gatheringEnd: NIODeadline?
-    /// Nil until this coordinator has heard from it.
+    /// Which topics it may see; nil until this coordinator has heard from it.
     var visibility: TopicVisibility?
     /// Whether it is known to have heard of `assignment.assigned`.
     var knowsAssignment = false
