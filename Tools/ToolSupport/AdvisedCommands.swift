@@ -10,7 +10,8 @@ public enum AdvisedCommands {
         "acl", "cluster", "dead-letters", "delayed", "group", "log", "topic", "txn", "user",
     ]
 
-    /// These work on files, but for `brokers`, which is advised with another address.
+    /// Commands that get no cluster: `brokers` is advised with another address, and the others work
+    /// on files.
     private static let leftAlone: Set<String> = [
         "cluster accept-copy", "cluster recover-controllers", "log dump", "log verify",
         "cluster brokers",
@@ -26,7 +27,7 @@ public enum AdvisedCommands {
             guard program == "martlet" else { continue }
             let name = words[place].prefix { $0.isLowercase || $0 == "-" }
             let rest = words[place].dropFirst(name.count)
-            // With a colon it says who speaks.
+            // "martlet log dump: …" is the beginning of a message, not a command.
             guard name.first?.isLowercase == true, rest.first != ":", takesCluster(verb, name)
             else { continue }
             // One that names a context already is for another user.
@@ -52,7 +53,7 @@ public enum AdvisedCommands {
             } else {
                 word.unicodeScalars.append(scalar)
             }
-            // In other words it is an apostrophe.
+            // Only a word that begins with ' is quoted; elsewhere that sign is an apostrophe.
             if scalar == "'", !isEscaped, word.unicodeScalars.first == "'" { isQuoted.toggle() }
             isEscaped = scalar == "\\" && !isQuoted && !isEscaped
         }

@@ -18,7 +18,8 @@ extension BackupRun {
         var ends: [PartitionName: LogMark]
         /// Partitions in which a transaction may have been under way; empty only if none was.
         var busy: [PartitionName]
-        /// A transaction that is still open before these ends has had its time.
+        /// The ends at the first look. A transaction that began before them is not waited for
+        /// again.
         var overdue: [PartitionName: LogMark] = [:]
     }
 
@@ -43,7 +44,9 @@ extension BackupRun {
         return try await hasNewPartitions() ? first : moment
     }
 
-    /// What groups have committed, and when to ask again: many groups get only half of the time.
+    /// What groups have committed, and when to ask again.
+    ///
+    /// Asking many groups is slow; the pause leaves half of the time for looking at partitions.
     private func askGroups(
         known: Set<String>
     ) async throws -> (commits: Commits, next: ContinuousClock.Instant) {

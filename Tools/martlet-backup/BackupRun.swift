@@ -17,7 +17,7 @@ final class BackupRun: Sendable {
         var choice: TopicChoice?
         /// The topics that this run copies.
         var topics: Set<String> = []
-        /// Those of which it has said what is not copied.
+        /// The topics for which `tellOfNotCopied` has run.
         var toldOf: Set<String> = []
         /// The ids that they had when this run began.
         var ids: [String: UniqueID] = [:]
@@ -459,7 +459,8 @@ final class BackupRun: Sendable {
         )
         for reason in manifest.lacks { print("  \(reason)") }
         guard !manifest.lacks.isEmpty else { return }
-        // No failure: for a deleted topic, all later runs would fail and hide real trouble.
+        // Only a warning: if such a topic is deleted, all later runs would fail and hide real
+        // trouble.
         Terminal.say(
             """
             martlet backup: warning: an earlier run has left other topics in '\(folder.path)' \

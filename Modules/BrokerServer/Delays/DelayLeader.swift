@@ -47,7 +47,7 @@ final class DelayLeader {
 
     var held: HeldMessages { delays.held }
 
-    /// Whether nothing is due yet, since the clock may be wrong.
+    /// Whether all messages are kept back, since the clock may be wrong after a start.
     var awaitsTime: Bool { partition.produces.shard.awaitsClusterTime }
 
     /// The topic's settings as they are now.

@@ -180,7 +180,7 @@ private struct PartitionProduce {
     ) {
         var batch = RecordInspector.Batch(records, header, partition.recordRules)
         if batch.rules.delays != nil || batch.rules.limitsTimes {
-            // In this order: the wait may end between the two.
+            // The time is read second: one from before the end of the wait may be wrong.
             batch.rules.delays?.knowsTime = !(hearsRefusals && broker.shard.awaitsClusterTime)
             batch.now = broker.shard.delays.now()
         }

@@ -10,7 +10,7 @@ import Synchronization
 final class ClusterClock: Sendable {
     /// The cluster's Unix time less this machine's uptime.
     private let difference = Atomic(unknown)
-    /// How many answers in a row have told a time that this machine has never seen.
+    /// How many answers in a row fit neither this machine's clock nor the time counted so far.
     private let strangeAnswers = Atomic(0)
     /// The uptime at which nobody waits for the first agreed time any more.
     private let waitEnd = Atomic(Int64.min)
@@ -38,7 +38,7 @@ final class ClusterClock: Sendable {
     /// Begins to wait for an agreed time: a machine may have started with any.
     func beginWaiting() { waitEnd.store(.max, ordering: .relaxed) }
 
-    /// Limits that wait, since the controllers are asked from now on.
+    /// Lets that wait end after `waitMax`; called when the broker begins to ask the controllers.
     func limitWaiting(uptime: Int64) { waitEnd.min(uptime + Self.waitMax, ordering: .relaxed) }
 
     /// Whether the first agreed time is still waited for.
@@ -65,7 +65,8 @@ final class ClusterClock: Sendable {
             follow(earliest, unix: unix, uptime: uptime)
             return waitEnd.store(.min, ordering: .releasing)
         }
-        // They disagree. The time counts on, unless most of them are far on one side of it.
+        // The brokers disagree. The time counts on, unless most of their clocks are far ahead of
+        // it, or most are far behind.
         let current = time(unix: unix, uptime: uptime)
         let nearest = min(max(current, earliest), latest)
         if abs(nearest - current) > Self.driftMax { follow(nearest, unix: unix, uptime: uptime) }
