@@ -58,12 +58,15 @@ extension ClusterController {
         leaderState?.machines.brokerClocks[broker] = time
     }
 
-    /// The clock that more than half of the online brokers have reached; nil if too few were heard.
-    private var brokersClock: Int64? {
+    /// The clock that completes a majority of the online brokers; nil if too few were heard.
+    private func middleClock(inOrder order: (Int64, Int64) -> Bool) -> Int64? {
         let online = store.metadata.onlineBrokers
-        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }.sorted(by: >)
-        return heard.dropFirst(online.count / 2).first
+        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }
+        return heard.sorted(by: order).dropFirst(online.count / 2).first
     }
+
+    /// The clock that more than half of the online brokers have reached; nil if too few were heard.
+    private var brokersClock: Int64? { middleClock(inOrder: >) }
 
     /// What that clock shows now, in Unix milliseconds; -1 if too few brokers were heard.
     ///
@@ -76,11 +79,7 @@ extension ClusterController {
     }
 
     /// The time that more than half of the online brokers have not passed; nil if too few told it.
-    var brokersLatestMilliseconds: Int64? {
-        let online = store.metadata.onlineBrokers
-        let heard = online.compactMap { leaderState?.machines.brokerClocks[$0.id] }.sorted()
-        return heard.dropFirst(online.count / 2).first.map { $0 + uptime }
-    }
+    var brokersLatestMilliseconds: Int64? { middleClock(inOrder: <).map { $0 + uptime } }
 
     /// Asks the other controllers from time to time how their machines are.
     func watchMachines() {
