@@ -35,6 +35,9 @@ final class ClusterClock: Sendable {
         return seconds * 1_000 + attoseconds / 1_000_000_000_000_000
     }
 
+    /// Whether most brokers have agreed on a time; until then this machine's clock counts.
+    var isKnown: Bool { difference.load(ordering: .relaxed) != Self.unknown }
+
     /// Begins to wait for an agreed time: a machine may have started with any.
     func beginWaiting() { waitEnd.store(.max, ordering: .relaxed) }
 

@@ -13,6 +13,8 @@ final class ControllersClock: Sendable {
     /// Their Unix time less this machine's uptime, in milliseconds; `unknown` before they told it.
     private let difference = Atomic(unknown)
     private static let unknown = Int64.max
+    /// The same for the middle one of three clocks: theirs, most brokers' and this machine's.
+    private let middle = Atomic(unknown)
     private let isAwaited = Atomic(false)
     /// The uptime in milliseconds from which their time counts without that of most brokers.
     private let waitEnd = Atomic(unknown)
@@ -36,7 +38,11 @@ final class ControllersClock: Sendable {
     /// - Returns: the difference in seconds once it is too large, 0 when that is over, else nil.
     func note(_ time: Int64, brokers: Int64? = nil, unix: Int64, uptime: Int64) -> Int64? {
         // Years that no clock shows would overflow.
-        guard (0..<1 << 50).contains(time) else { return nil }
+        let possible: Range<Int64> = 0..<1 << 50
+        guard possible.contains(time) else { return nil }
+        if possible.contains(brokers ?? time) {
+            middle.store([unix, time, brokers ?? unix].sorted()[1] - uptime, ordering: .relaxed)
+        }
         let agreed = min(time, brokers ?? time)
         // Until a new leader has heard enough brokers, what was told before still counts.
         if agreed >= 0 {
@@ -63,6 +69,12 @@ final class ControllersClock: Sendable {
             return min(unix, uptime + difference + Self.tolerance)
         }
         return isAwaited.load(ordering: .relaxed) ? nil : unix
+    }
+
+    /// A time as it may be stored: at most `tolerance` behind the middle one of the three clocks.
+    func raised(_ time: Int64, uptime: Int64) -> Int64 {
+        let middle = middle.load(ordering: .relaxed)
+        return middle == Self.unknown ? time : max(time, uptime + middle - Self.tolerance)
     }
 }
 
@@ -97,8 +109,13 @@ extension Shard {
     }
 
     /// Raises a time that is about to be stored to at most a minute behind the cluster's.
+    ///
+    /// One broker, or two that disagree, have no such time. Then the controller leader's clock
+    /// helps to outvote a slow one.
     func stamp(for time: Int64) -> Int64 {
-        clusterClock.raised(time, uptime: clusterClock.uptime)
+        clusterClock.isKnown
+            ? clusterClock.raised(time, uptime: clusterClock.uptime)
+            : shared.limits.controllersClock.raised(time, uptime: uptime)
     }
 
     /// The present time for a decision that skips records; `own` is what this broker takes it for.

@@ -71,6 +71,21 @@ import Testing
 
     // MARK: A whole broker
 
+    @Test func `with few brokers one wrong clock moves no time that is stored`() async throws {
+        let broker = try await TestBroker.start()
+        for error in [-tenDays, tenDays] {
+            for (leader, brokers) in [(error, 0), (0, error)] {
+                let lead = try await broker.reference.run { broker in
+                    let own = broker.unixMilliseconds
+                    broker.shard.compareClock(with: own + leader, ofBrokers: own + brokers)
+                    return broker.shard.stamp(for: 0) - own
+                }
+                #expect(abs(lead) < 600_000)
+            }
+        }
+        try await broker.stop()
+    }
+
     /// A broker that was told the others' time, and has then ended a segment of a compacted topic.
     ///
     /// - Parameter lead: by how much the others' clocks are ahead; milliseconds.
