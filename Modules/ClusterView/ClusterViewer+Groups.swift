@@ -16,7 +16,8 @@ extension ClusterViewer {
     ) async throws(KafkaClientError) -> Listing<GroupSummary> {
         try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
             let all = try await currentGroups()
-            let states = all.states.filter { $0.listed.name.has(matching) }
+            let filter = NameFilter(matching)
+            let states = all.states.filter { filter.takes($0.listed.name) }
             var listing = Listing(order.sorted(states.map(\.summary)), rows)
             if all.isIncomplete {
                 listing.gap = "The list may lack groups: not all coordinators answer."

@@ -15,8 +15,9 @@ extension ClusterViewer {
     ) async throws(KafkaClientError) -> Listing<TopicSummary> {
         try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
             let (survey, activity) = (try await currentSurvey(), try await currentActivity())
+            let filter = NameFilter(matching)
             let all = survey.cluster.topics
-                .filter { (includesInternal || !$0.isInternal) && $0.name.has(matching) }
+                .filter { (includesInternal || !$0.isInternal) && filter.takes($0.name) }
                 .map { TopicSummary($0, activity) }
             var listing = Listing(order.sorted(all), rows)
             await addRecent(to: &listing.rows, survey)

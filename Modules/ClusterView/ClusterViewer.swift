@@ -175,8 +175,3 @@ extension Rates {
         bytesOut += other.bytesOut
     }
 }
-
-extension String {
-    /// Whether a name is wanted by somebody who searches for a part of it.
-    func has(_ part: String) -> Bool { part.isEmpty || lowercased().contains(part.lowercased()) }
-}

@@ -1,3 +1,4 @@
+import ClusterView
 import KafkaClient
 import Model
 import NIOCore

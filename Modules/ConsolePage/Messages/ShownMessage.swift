@@ -1,3 +1,4 @@
+import ClusterView
 import Cryptography
 import KafkaClient
 import RecordBatch
@@ -59,39 +60,7 @@ struct ShownMessage: Encodable, Equatable {
     }
 }
 
-/// Finds a text in records, whatever the case of the letters A to Z.
-///
-/// - Source: Knuth, Morris and Pratt; so no text and no record makes it slow.
-struct TextSearch {
-    private let wanted: [UInt8]
-    /// For each beginning of `wanted`, the length of the longest shorter one that it ends with.
-    private var fallback: [Int]
-
-    /// Nil for an empty text.
-    init?(_ text: String) {
-        wanted = text.utf8.map(Self.lower)
-        guard !wanted.isEmpty else { return nil }
-        fallback = Array(repeating: 0, count: wanted.count)
-        for place in 1..<wanted.count { fallback[place] = step(fallback[place - 1], wanted[place]) }
-    }
-
-    private static func lower(_ byte: UInt8) -> UInt8 { byte &- 65 < 26 ? byte | 0x20 : byte }
-
-    private func step(_ matched: Int, _ byte: UInt8) -> Int {
-        var matched = matched
-        while matched > 0, wanted[matched] != byte { matched = fallback[matched - 1] }
-        return wanted[matched] == byte ? matched + 1 : 0
-    }
-
-    func isIn(_ bytes: [UInt8]?) -> Bool {
-        var matched = 0
-        for byte in bytes ?? [] {
-            matched = step(matched, Self.lower(byte))
-            if matched == wanted.count { return true }
-        }
-        return false
-    }
-
+extension TextSearch {
     func isIn(_ record: FetchedRecord) -> Bool {
         isIn(record.key) || isIn(record.value)
             || record.packedHeaders.contains { isIn($0.key) || isIn($0.value) }
