@@ -14,7 +14,7 @@ extension ClusterViewer {
         order: GroupOrder = .name,
         rows: RowRange = RowRange()
     ) async throws(KafkaClientError) -> Listing<GroupSummary> {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let all = try await currentGroups()
             let filter = NameFilter(matching)
             let states = all.states.filter { filter.takes($0.listed.name) }
@@ -36,7 +36,7 @@ extension ClusterViewer {
         _ name: String,
         rows: RowRange = RowRange()
     ) async throws(KafkaClientError) -> GroupDetail {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let survey = try await currentSurvey()
             var states = [try await state(of: name, kind: nil, survey)]
             await addOffsets(to: &states, survey)

@@ -11,7 +11,7 @@ extension ClusterViewer {
         of subject: HistorySubject,
         span: HistorySpan = .minutes
     ) async throws(KafkaClientError) -> History {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let survey = try await currentSurvey()
             var brokers = survey.cluster.brokers
             var names = Measure.ofBrokers.map { SeriesName($0) }

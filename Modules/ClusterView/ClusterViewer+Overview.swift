@@ -8,7 +8,7 @@ import Wording
 extension ClusterViewer {
     /// How the cluster is, at one look.
     public func overview() async throws(KafkaClientError) -> Overview {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             var overview = try await judged.value { () throws(KafkaClientError) in
                 let survey = try await self.currentSurvey()
                 let overview = try await self.judge(survey)

@@ -12,7 +12,7 @@ extension ClusterViewer {
         since: Int64 = 0,
         limit: Int = 200
     ) async throws(KafkaClientError) -> Timeline {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let events = try await currentEvents()
             let gaps = events.gaps + (await readChanges())
             let limit = min(max(1, limit), 1_000)

@@ -13,7 +13,7 @@ extension ClusterViewer {
         includesInternal: Bool = false,
         rows: RowRange = RowRange()
     ) async throws(KafkaClientError) -> Listing<TopicSummary> {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let (survey, activity) = (try await currentSurvey(), try await currentActivity())
             let filter = NameFilter(matching)
             let all = survey.cluster.topics
@@ -36,7 +36,7 @@ extension ClusterViewer {
         _ name: String,
         rows: RowRange = RowRange()
     ) async throws(KafkaClientError) -> TopicDetail {
-        try await within(Self.timeLimit) { [self] () throws(KafkaClientError) in
+        try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let (topic, survey) = try await find(name)
             let activity = try await currentActivity()
             var summaries = [TopicSummary(topic, activity)]

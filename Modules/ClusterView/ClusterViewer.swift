@@ -14,12 +14,13 @@ public actor ClusterViewer {
     static let timeLimit = Duration.seconds(10)
 
     let client: ClusterClient
-    private let survey = SharedAnswer<Survey>()
+    let executor: (any TaskExecutor)?
+    private let survey: SharedAnswer<Survey>
     private var surveyLife = SurveyLife()
-    private let activity = SharedAnswer<Activity>()
-    let judged = SharedAnswer<Overview>()
-    let groupList = SharedAnswer<GroupList>()
-    let events = SharedAnswer<ClusterEvents>()
+    private let activity: SharedAnswer<Activity>
+    let judged: SharedAnswer<Overview>
+    let groupList: SharedAnswer<GroupList>
+    let events: SharedAnswer<ClusterEvents>
     /// The last report for which everything was asked, and when.
     var fullReport: (report: ClusterReport, time: ContinuousClock.Instant)?
     /// What retention is about to delete, by topic.
@@ -28,7 +29,18 @@ public actor ClusterViewer {
     var changes = ChangeLines()
 
     /// Looks through a client, which should have been made with ``options(_:)``.
-    public init(_ client: ClusterClient) { self.client = client }
+    ///
+    /// - Parameter executor: where its work runs; nil for Swift's task pool. A daemon needs that
+    ///   pool for its heartbeats.
+    public init(_ client: ClusterClient, on executor: (any TaskExecutor)? = nil) {
+        self.client = client
+        self.executor = executor
+        survey = SharedAnswer(on: executor)
+        activity = SharedAnswer(on: executor)
+        judged = SharedAnswer(on: executor)
+        groupList = SharedAnswer(on: executor)
+        events = SharedAnswer(on: executor)
+    }
 
     /// Options with which a broker that does not answer holds a client up for 3 s at most.
     public static func options(_ base: ClientOptions = ClientOptions()) -> ClientOptions {

@@ -6,11 +6,15 @@ actor SharedAnswer<Value: Sendable> {
 
     private var kept: (value: Value, end: ContinuousClock.Instant)?
     private var fetching: Task<Result<Value, KafkaClientError>, Never>?
+    private let executor: (any TaskExecutor)?
+
+    /// - Parameter executor: where the answer is fetched; a new task does not inherit that.
+    init(on executor: (any TaskExecutor)? = nil) { self.executor = executor }
 
     /// The answer that is kept, or a new one; `fetch` also says how long it may be kept.
     func value(_ fetch: @escaping Fetch) async throws(KafkaClientError) -> Value {
         if let kept, .now < kept.end { return kept.value }
-        let task = fetching ?? Task { await renew(fetch) }
+        let task = fetching ?? Task(executorPreference: executor) { await self.renew(fetch) }
         fetching = task
         return try await task.value.get()
     }
@@ -32,10 +36,11 @@ actor SharedAnswer<Value: Sendable> {
 /// `body` is cancelled then, but not waited for: a request on its way cannot be taken back.
 func within<Value: Sendable>(
     _ limit: Duration,
+    on executor: (any TaskExecutor)? = nil,
     _ body: @escaping @Sendable () async throws(KafkaClientError) -> Value
 ) async throws(KafkaClientError) -> Value {
     let (results, result) = AsyncStream<Result<Value, KafkaClientError>>.makeStream()
-    let work = Task { _ = result.yield(await outcome(body)) }
+    let work = Task(executorPreference: executor) { _ = result.yield(await outcome(body)) }
     let timer = Task {
         try? await Task.sleep(for: limit)
         result.yield(.failure(.timedOut("the cluster has not answered in time")))

@@ -23,7 +23,6 @@ public final class PageRoutes: ConsoleRoutes {
     let token = Sessions.makeToken()
     /// Reading records takes the most memory.
     let readers = Turns(count: 2)
-    private let thread = PageThread()
     private let places = Mutex(RequestPlaces())
 
     /// Describes the page.
@@ -44,7 +43,7 @@ public final class PageRoutes: ConsoleRoutes {
             guard places.withLock({ $0.take(for: holder) }) else {
                 throw PageFailure(503, "the console is busy: ask again")
             }
-            Task(executorPreference: thread) { [self] in
+            Task(executorPreference: sessions.thread) { [self] in
                 let response: ConsoleResponse
                 do { response = try await route.answer(self, request) } catch {
                     response = PageFailure(error).response

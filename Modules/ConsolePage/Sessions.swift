@@ -54,6 +54,8 @@ actor Sessions {
     private static let usesMax = 5_000
     private static let lifetime = Duration.seconds(12 * 3_600)
 
+    /// Where all work for visitors runs.
+    let thread = PageThread()
     private let options: PageOptions
     /// By the digests of their tokens, so that the time of a search tells nothing of a token.
     private var sessions: [[UInt8]: Session] = [:]
@@ -135,7 +137,7 @@ actor Sessions {
         client.login = login
         client.answerBytesMax = 40 << 20
         let made = ClusterClient(bootstrap: [listener.address], options: client)
-        return ClusterLink(client: made, viewer: ClusterViewer(made))
+        return ClusterLink(client: made, viewer: ClusterViewer(made, on: thread))
     }
 
     // MARK: Logins
