@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Model
 import NIOCore
 
 /// How the members of a group get their work, by Kafka's names.
@@ -148,7 +149,8 @@ private struct AssignmentReader {
             itemsLeft -= 1
             let topic = try reader.readString(flexible: false)
             let count = try reader.readCount(flexible: false)
-            let existing = partitionCount?(topic) ?? Int.max
+            // A broker that is asked about other names may close the connection.
+            let existing = TopicName(topic) == nil ? 0 : partitionCount?(topic) ?? Int.max
             // A true list is not longer than the topic.
             let wanted = min(count, existing, itemsLeft)
             itemsLeft -= wanted

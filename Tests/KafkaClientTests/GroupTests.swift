@@ -168,5 +168,11 @@ import Testing
         #expect(partitions(bytes(-1)) == [])
         #expect(partitions(ByteBuffer(bytes: [0, 0, 0, 0, 0, 9])) == [])
         #expect(partitions(ByteBuffer()) == [])
+        // What no topic can be called is left out.
+        for name in ["", "e\u{301}", String(repeating: "x", count: 250)] {
+            topic.topic = name
+            assignment.assignedPartitions.insert(topic, at: 0)
+        }
+        #expect(partitions(bytes(0)) == [Self.first, Self.second])
     }
 }
