@@ -6,12 +6,6 @@ import NIOCore
 import Security
 import Synchronization
 
-/// The connections of one user to the cluster.
-struct ClusterLink: Sendable {
-    let client: ClusterClient
-    let viewer: ClusterViewer
-}
-
 /// Who is logged in, and their connections to the cluster.
 ///
 /// - Invariant: a timer runs only while there are sessions.
@@ -30,6 +24,10 @@ actor Sessions {
             case .token: nil
             }
         }
+
+        fileprivate var linkOwner: ClusterLinks.Owner {
+            principal.map { .user($0) } ?? .session(key)
+        }
     }
 
     private struct Session {
@@ -40,18 +38,12 @@ actor Sessions {
         var stored: [ScramCredential] = []
         let start = ContinuousClock.now
         var lastUse = ContinuousClock.now
-        var link: ClusterLink?
-        var useCount = 0
     }
 
     /// The most sessions; a further one takes the place of one of the user who has the most.
     static let countMax = 32
-    /// After so long without a request, a session's connections are closed.
-    private static let linkTime = Duration.seconds(30)
     /// After so long without a request, the session ends and its password is forgotten.
     private static let idleTime = Duration.seconds(30 * 60)
-    /// A client remembers every name that it was asked for: it is replaced after so many requests.
-    private static let usesMax = 5_000
     private static let lifetime = Duration.seconds(12 * 3_600)
 
     /// Where all work for visitors runs.
@@ -61,6 +53,7 @@ actor Sessions {
     private var sessions: [[UInt8]: Session] = [:]
     /// The users of the sessions that began with a password, for callers that cannot wait.
     private let users = Mutex<[[UInt8]: String]>([:])
+    private var links = ClusterLinks()
     private var attempts = LoginAttempts()
     private var isSweeping = false
 
@@ -116,17 +109,10 @@ actor Sessions {
     /// A visitor's connections.
     func link(of visitor: Visitor) throws -> ClusterLink {
         if visitor.login == nil, sessions[visitor.key] == nil { add(Session(visitor: visitor)) }
-        guard var session = sessions[visitor.key] else { throw PageFailure(401, "log in first") }
-        session.useCount += 1
-        if session.useCount.isMultiple(of: Self.usesMax) {
-            sessions[visitor.key]?.link = nil
-            // Requests that are under way still need it.
-            close(session.link.take(), after: Self.linkTime)
-        }
-        let link = try session.link ?? makeLink(visitor.login)
-        (session.link, session.lastUse) = (link, .now)
-        sessions[visitor.key] = session
-        return link
+        guard let session = sessions[visitor.key] else { throw PageFailure(401, "log in first") }
+        sessions[visitor.key]?.lastUse = .now
+        let make = { try self.makeLink(visitor.login) }
+        return try links.use(of: visitor.linkOwner, stored: session.stored, make: make)
     }
 
     private func makeLink(_ login: ClientLogin?) throws -> ClusterLink {
@@ -206,7 +192,11 @@ actor Sessions {
         if case .token(let read) = login, let shown = try? read() {
             owner = TokenRules.user(ofBelieved: shown, claim: options.principalClaim)
         }
-        add(Session(visitor: visitor, owner: owner, stored: stored, link: link))
+        add(Session(visitor: visitor, owner: owner, stored: stored))
+        if let link {
+            let kept = links.use(of: visitor.linkOwner, stored: stored) { link }
+            if kept.client !== link.client { link.close() }
+        }
         users.withLock { $0[visitor.key] = visitor.principal?.name }
         return token
     }
@@ -214,7 +204,11 @@ actor Sessions {
     /// Ends a session.
     func end(_ visitor: Visitor) {
         users.withLock { $0[visitor.key] = nil }
-        close(sessions.removeValue(forKey: visitor.key)?.link)
+        sessions[visitor.key] = nil
+        let owner = visitor.linkOwner
+        if !sessions.values.contains(where: { $0.visitor.linkOwner == owner }) {
+            links.close(of: owner)
+        }
     }
 
     // MARK: Limits
@@ -230,30 +224,19 @@ actor Sessions {
         guard !isSweeping else { return }
         isSweeping = true
         Task {
-            repeat { try? await Task.sleep(for: Self.linkTime) } while sweep(at: .now)
+            repeat { try? await Task.sleep(for: ClusterLinks.idleTime) } while sweep(at: .now)
         }
     }
 
     /// Closes what was not used for a while; returns whether any session is left.
     func sweep(at now: ContinuousClock.Instant) -> Bool {
-        for (key, session) in sessions {
-            let isUnused = now > session.lastUse + Self.linkTime
+        for session in sessions.values {
+            let isUnused = now > session.lastUse + ClusterLinks.idleTime
             let isOver = now > min(session.lastUse + Self.idleTime, session.start + Self.lifetime)
-            if isOver || (isUnused && session.visitor.login == nil) {
-                end(session.visitor)
-            } else if isUnused {
-                close(sessions[key]?.link.take())
-            }
+            if isOver || (isUnused && session.visitor.login == nil) { end(session.visitor) }
         }
+        links.closeUnused(at: now)
         isSweeping = !sessions.isEmpty
         return isSweeping
-    }
-
-    private func close(_ link: ClusterLink?, after pause: Duration = .zero) {
-        guard let link else { return }
-        Task {
-            try? await Task.sleep(for: pause)
-            await link.client.close()
-        }
     }
 }

@@ -178,6 +178,29 @@ import Testing
         for token in tokens { _ = try await sessions.visitor(token) }
     }
 
+    @Test func `the sessions of a user with a password share one link`() async throws {
+        var options = options
+        options.listener?.mechanisms = [.plain]
+        let sessions = Sessions(options)
+        func logIn(_ login: ClientLogin) async throws -> Sessions.Visitor {
+            try await sessions.visitor(sessions.begin(login, link: nil))
+        }
+        func logIn(_ user: String) async throws -> Sessions.Visitor {
+            try await logIn(.password(user: user, password: "", mechanism: .plain))
+        }
+        let (first, second) = (try await logIn("K"), try await logIn("K"))
+        let shared = try await sessions.link(of: first).client
+        await sessions.end(first)
+        #expect(try await sessions.link(of: second).client === shared)
+        // The Kelvin sign is another principal, and {"sub":"K"} is a token.
+        let token = try await logIn(.token { "e30.eyJzdWIiOiJLIn0.AA" })
+        for other in [try await logIn("bob"), try await logIn("\u{212A}"), token] {
+            #expect(try await sessions.link(of: other).client !== shared)
+        }
+        await sessions.end(second)
+        #expect(try await sessions.link(of: logIn("K")).client !== shared)
+    }
+
     @Test func `a user with many tokens pushes out nobody else`() async throws {
         var options = options
         options.listener?.mechanisms = [.oauthBearer]
@@ -265,6 +288,16 @@ import Testing
         let old = await sessions.begin(login, link: nil, stored: [stored(1)])
         let new = await sessions.begin(login, link: nil, stored: [stored(2)])
         await #expect(throws: PageFailure.self) { try await sessions.visitor(old) }
-        _ = try await sessions.visitor(new)
+        let link = try await sessions.link(of: sessions.visitor(new))
+        // A link that logs in with another password is not shared.
+        var links = ClusterLinks()
+        var madeCount = 0
+        for byte: UInt8 in [1, 1, 2] {
+            _ = links.use(of: .user(Principal("bob")), stored: [stored(byte)]) {
+                madeCount += 1
+                return link
+            }
+        }
+        #expect(madeCount == 2)
     }
 }
