@@ -9,12 +9,12 @@ import Testing
         #expect(!NameFilter("bills").takes("billing") && !NameFilter("b").takes(""))
     }
 
-    @Test func `a long part that almost fits everywhere in a long name takes little time`() {
-        let name = String(repeating: "a", count: 32_000)
-        let filter = NameFilter("b" + String(repeating: "A", count: 15_000))
-        let time = ContinuousClock().measure {
-            #expect(!filter.takes(name) && filter.takes("B" + name))
-        }
-        #expect(time < .seconds(2))
+    /// A search that begins anew at each place would need hours for this.
+    @Test func `a long part that almost fits everywhere in a long name is searched in one pass`() {
+        let name = String(repeating: "a", count: 1_000_000)
+        let half = String(repeating: "A", count: 250_000)
+        let filter = NameFilter(half + "b" + half)
+        let found = [name, name + "B" + name].map(filter.takes)
+        #expect(found == [false, true])
     }
 }
