@@ -41,6 +41,25 @@ extension ClusterClient {
         return copies > 0 && copies == found.observers.count { $0.replicaId == broker }
     }
 
+    /// The brokers with a vote, for partitions whose moves wait for a broker that is away.
+    ///
+    /// A partition is left out unless its leader says that no vote can change meanwhile. So all
+    /// are without a controller, and with older releases. Each one is asked once.
+    public func steadyVoters(of partitions: [PartitionName]) async -> [PartitionName: [Int32]] {
+        await withTaskGroup(of: (PartitionName, [Int32]?).self) { group in
+            for partition in partitions {
+                group.addTask {
+                    let found = try? await self.askCopies(of: partition, patiently: false)
+                    guard let found, found.leaderId >= 0 else { return (partition, nil) }
+                    let learners = found.observers.map(\.replicaId)
+                    let all = found.currentVoters.map(\.replicaId)
+                    return (partition, all.filter { !learners.contains($0) })
+                }
+            }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
     private func askCopies(
         of partition: PartitionName,
         patiently: Bool

@@ -19,16 +19,28 @@ extension ClusterDescription {
     /// Not every copy need have a vote: after a recovery and during a move, fewer than half of them
     /// may be the quorum. So a partition that has a leader needs its last two copies in sync.
     ///
-    /// - Parameter moves: those under way; the copies from before a move must keep a quorum, too.
+    /// - Parameters:
+    ///   - moves: those under way; the copies from before a move must keep a quorum, too.
+    ///   - steadyVoters: for partitions whose votes are known, the brokers that have one. If these
+    ///     are three or more, the other copies do not count. With fewer, waiting for those helps.
     public func partitionsAtRisk(
         withoutBroker broker: Int32,
-        moves: [ReassignmentDescription] = []
+        moves: [ReassignmentDescription] = [],
+        steadyVoters: [PartitionName: [Int32]] = [:]
     ) -> [QuorumAtRisk] {
         let adding = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
         let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
         let hanging = brokers.filter { $0.condition?.hasHangingWrites == true }.map(\.id)
         return topics.flatMap { topic in
             topic.partitions.compactMap { partition -> QuorumAtRisk? in
+                let name = PartitionName(topic.name, partition.id)
+                var partition = partition
+                if let steady = steadyVoters[name], steady.count > 2,
+                    steady.allSatisfy(partition.replicas.contains)
+                {
+                    partition.replicas = partition.replicas.filter(steady.contains)
+                    partition.inSync = partition.inSync.filter(steady.contains)
+                }
                 let live = partition.inSync.filter {
                     !partition.offline.contains($0) && !hanging.contains($0)
                 }
@@ -36,7 +48,6 @@ extension ClusterDescription {
                 let running = partition.replicas.filter { !partition.offline.contains($0) }
                 let roomy = live.filter { !full.contains($0) }
                 let voters = partition.leader < 0 ? [live] : [live, running, roomy]
-                let name = PartitionName(topic.name, partition.id)
                 let added = adding[name] ?? []
                 let former = partition.replicas.filter { !added.contains($0) }
                 let isAtRisk = voters.contains {

@@ -63,6 +63,9 @@ extension Replica {
         wait(for: .committed, of: nextOffset, remember(completion))
     }
 
+    /// Whether this leader's log may hold a change of members that `configuration` does not show.
+    public var hasPendingConfChange: Bool { node.lastConfChange > applied }
+
     /// Asks another replica to take over from this one, which leads.
     func transferLeadership(to successor: NodeID) {
         notes.asks(successor, in: term)

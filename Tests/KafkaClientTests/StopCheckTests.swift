@@ -110,6 +110,29 @@ import Testing
         }
     }
 
+    @Test func `a new copy that is away counts unless the leader says that it has no vote`() {
+        let name = PartitionName("orders", 0)
+        func missing(_ inSync: [Int32], voters: [Int32]?) -> [[Int32]] {
+            var cluster = self.cluster([([1, 2, 3, 4], inSync)])
+            cluster.topics[0].partitions[0].offline = [4]
+            let move = ReassignmentDescription(
+                partition: name,
+                replicas: [1, 2, 3, 4],
+                adding: [4],
+                removing: []
+            )
+            let steady: [PartitionName: [Int32]] = voters.map { [name: $0] } ?? [:]
+            return cluster.partitionsAtRisk(withoutBroker: 1, moves: [move], steadyVoters: steady)
+                .map(\.missing)
+        }
+        #expect(missing([1, 2, 3], voters: [1, 2, 3]).isEmpty)
+        #expect(missing([1, 2, 3], voters: nil) == [[4]])
+        #expect(missing([1, 2, 3], voters: [1, 2, 3, 4]) == [[4]])
+        #expect(missing([1, 2, 3], voters: [1, 2, 3, 5]) == [[4]], "the survey is out of date")
+        #expect(missing([1, 2], voters: [1, 2, 3]) == [[3]])
+        #expect(missing([1, 2], voters: [1, 2]) == [[3, 4]], "waiting helps")
+    }
+
     @Test func `a leader and a copy that lags are both needed while the third is away`() {
         var cluster = self.cluster([([1, 2, 3], [1])])
         cluster.topics[0].partitions[0].offline = [2]

@@ -54,6 +54,8 @@ struct CanStop: ToolCommand {
     ///
     /// Each question takes seconds while the machine of another copy does not answer.
     private static let askingMax = Duration.seconds(10)
+    /// How many partitions are asked for their voters at the same time.
+    private static let questionsMax = 16
 
     private func judge(_ description: ClusterDescription, _ client: ClusterClient) async throws {
         guard !description.unreachedBrokers.contains(id) else {
@@ -72,10 +74,10 @@ struct CanStop: ToolCommand {
             return try refuse(because: lost)
         }
         let moves = try await client.knownReassignments()
-        var risks = description.partitionsAtRisk(withoutBroker: id, moves: moves)[...]
+        let end = ContinuousClock.now + Self.askingMax
+        var risks = await partitionsAtRisk(description, moves, client, until: end)[...]
         // A copy that is not in sync may have no vote at all. Each question is a request, and the
         // first copy that has one decides.
-        let end = ContinuousClock.now + Self.askingMax
         while let risk = risks.first, risk.missing.contains(id), ContinuousClock.now < end,
             await client.isLearner(broker: id, of: risk.partition)
         {
@@ -105,6 +107,31 @@ struct CanStop: ToolCommand {
             "no: \(Words.count(risks.count, "partition")) would lose the quorum with broker \(id)"
         )
         try refuse(because: Array(risks))
+    }
+
+    /// Leaves out the copies of moves that wait for a broker, where the leaders vouch for that.
+    ///
+    /// The list of moves is no proof: a new copy gets its vote before the controllers hear of it.
+    private func partitionsAtRisk(
+        _ description: ClusterDescription,
+        _ moves: [ReassignmentDescription],
+        _ client: ClusterClient,
+        until end: ContinuousClock.Instant
+    ) async -> [QuorumAtRisk] {
+        let risks = description.partitionsAtRisk(withoutBroker: id, moves: moves)
+        let answering = description.brokers.map(\.id)
+        let waiting = Set(
+            moves.filter { !$0.adding.allSatisfy(answering.contains) }.map(\.partition)
+        )
+        var names = risks.map(\.partition).filter(waiting.contains)[...]
+        var voters: [PartitionName: [Int32]] = [:]
+        while !names.isEmpty, ContinuousClock.now < end {
+            let some = Array(names.prefix(Self.questionsMax))
+            names.removeFirst(some.count)
+            voters.merge(await client.steadyVoters(of: some)) { $1 }
+        }
+        guard !voters.isEmpty else { return risks }
+        return description.partitionsAtRisk(withoutBroker: id, moves: moves, steadyVoters: voters)
     }
 
     /// Refuses if waiting helps; gives the number of partitions that always need all their copies.

@@ -193,7 +193,23 @@ extension QuorumHandlers {
         return suspects.map(\.highWatermark).min() ?? copies.map(\.highWatermark).max() ?? 0
     }
 
-    private static func describe(
+    /// The leader and its voters, if it says that these stay as they are for now.
+    private static func steadyVoters(
+        among copies: [PartitionCopy]
+    ) -> (leader: NodeID, voters: [NodeID])? {
+        // One that another has followed may not know it yet.
+        let term = copies.compactMap(\.state?.term).max()
+        for copy in copies where copy.state?.term == term {
+            guard let voters = copy.state?.steadyVoters,
+                voters.allSatisfy({ voter in copies.contains { $0.node == voter } })
+            else { continue }
+            return (copy.node, voters)
+        }
+        return nil
+    }
+
+    /// Names a leader only if that vouches for the voters: the copies that are not observers.
+    static func describe(
         _ name: String,
         _ number: Int32,
         _ copies: [PartitionCopy]
@@ -201,7 +217,8 @@ extension QuorumHandlers {
         typealias Topic = DescribeQuorumResponse.TopicData
         var partition = Topic.PartitionData()
         partition.partitionIndex = number
-        partition.leaderId = -1
+        let steady = steadyVoters(among: copies)
+        partition.leaderId = steady?.leader.owner ?? -1
         partition.highWatermark = completeEnd(of: copies).rawValue
         partition.leaderEpoch = copies.compactMap(\.state?.lastTerm.leaderEpoch).max() ?? 0
         partition.currentVoters = copies.map { copy in
@@ -214,7 +231,11 @@ extension QuorumHandlers {
             return state
         }
         // Learners stand in both lists: `martlet topic recover` looks for all copies in the first.
-        partition.observers = copies.filter { $0.state?.isVoter == false }.map { copy in
+        let learners = copies.filter { copy in
+            guard let steady else { return copy.state?.isVoter == false }
+            return !steady.voters.contains(copy.node)
+        }
+        partition.observers = learners.map { copy in
             var state = Topic.PartitionData.ObserverState()
             state.replicaId = copy.node.owner
             state.logEndOffset = copy.state?.endOffset.rawValue ?? -1

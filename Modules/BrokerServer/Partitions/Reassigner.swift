@@ -93,19 +93,22 @@ final class Reassigner {
         }
     }
 
+    /// The voters of a group that is led here, if its move waits for a broker; else nil.
+    func steadyVoters(of group: RaftGroupID) -> [NodeID]? {
+        guard let partition = shard.table.partition(of: group), partition.isConfirmedLeader,
+            let replica = partition.replica, let info = shard.info(of: group),
+            let work = works[group],
+            // A replica may have failed while the change that gives it a vote is being committed.
+            !replica.hasPendingConfChange
+        else { return nil }
+        return view(of: partition, replica, work).steadyVoters(info)
+    }
+
     // MARK: Steps
 
-    private func go(on group: RaftGroupID) {
-        guard let partition = shard.table.partition(of: group), partition.isConfirmedLeader,
-            let replica = partition.replica,
-            let info = shard.info(of: group), let target = info.reassignment?.target
-        else {
-            works[group] = nil
-            return
-        }
-        var work = works[group] ?? Work(mark: replica.log.lastIndex)
-        defer { works[group] = work }
-        let view = ReassigningGroup(
+    private func view(of partition: Partition, _ replica: Replica, _ work: Work) -> ReassigningGroup
+    {
+        ReassigningGroup(
             own: replica.nodeID,
             members: replica.configuration,
             accepted: partition.acceptedTarget,
@@ -118,6 +121,19 @@ final class Reassigner {
             mayRepairLeader: { [shard] in shard.manager.mayRepair(replica, from: $0) },
             isVerified: work.verification.isFinished
         )
+    }
+
+    private func go(on group: RaftGroupID) {
+        guard let partition = shard.table.partition(of: group), partition.isConfirmedLeader,
+            let replica = partition.replica,
+            let info = shard.info(of: group), let target = info.reassignment?.target
+        else {
+            works[group] = nil
+            return
+        }
+        var work = works[group] ?? Work(mark: replica.log.lastIndex)
+        defer { works[group] = work }
+        let view = self.view(of: partition, replica, work)
         if work.members != view.members {
             work.members = view.members
             work.mayTransfer = ticks + Self.newsTicks

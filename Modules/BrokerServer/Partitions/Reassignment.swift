@@ -36,6 +36,21 @@ struct ReassigningGroup {
     var membership: MembershipView {
         MembershipView(own: own, members: members, mark: mark, progress: progress)
     }
+
+    /// The voters, if no step can change them until a broker is back; else nil.
+    ///
+    /// New replicas get their votes together, and the old ones leave with that change. So one new
+    /// replica that is away holds up all. Only a voter in the way of its successor leaves earlier.
+    func steadyVoters(_ info: PartitionInfo) -> [NodeID]? {
+        guard info.reassignment?.version == accepted, members.votersOutgoing.isEmpty,
+            info.brokers.count == info.replicas.count
+        else { return nil }
+        let waits = info.desired.contains { replica in
+            !members.voters.contains(replica.node) && !isAt(replica)
+                && !membership.isActive(replica.node)
+        }
+        return waits ? members.voters : nil
+    }
 }
 
 /// What a group takes while it fills a learner; there are only a few places of each kind.

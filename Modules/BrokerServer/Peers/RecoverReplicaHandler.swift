@@ -93,6 +93,7 @@ extension Shard {
                 && (members.voters + members.votersOutgoing).contains(replica.nodeID),
             voterLists: [members.voters, members.votersOutgoing].filter { !$0.isEmpty }
         )
+        state.steadyVoters = reassigner.steadyVoters(of: request.group)
         if request.verifies == true { state.isVerified = verify(replica) }
         guard let term = request.continueAfter else { return .success(state) }
         guard !state.hasLeader else { return .failure(Refusal("the group has a leader")) }

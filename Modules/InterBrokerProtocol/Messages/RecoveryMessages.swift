@@ -75,6 +75,10 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
     ///
     /// A suspect replica always says false.
     public var isVerified: Bool?
+    /// The voters, if it leads a move in which they cannot change until a broker is back.
+    ///
+    /// Nil otherwise, and from older releases.
+    public var steadyVoters: [NodeID]?
 
     /// Makes a value from its fields.
     public init(
@@ -107,6 +111,7 @@ public struct RecoverReplicaResponse: Codable, Equatable, Sendable {
         case isVoter = "is_voter"
         case voterLists = "voter_lists"
         case isVerified = "is_verified"
+        case steadyVoters = "steady_voters"
     }
 }
 

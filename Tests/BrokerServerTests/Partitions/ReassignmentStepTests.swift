@@ -94,6 +94,25 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         #expect(one.step == nil && !one.isNews)
     }
 
+    @Test func `voters are steady only while a new replica is away`() throws {
+        let away = try Case(own: n1, voters: [n1, n2, n3], target: [n1, n2, n4], inactive: [n4])
+        #expect(away.view.steadyVoters(away.info) == [n1, n2, n3])
+        var (heard, online, joint, earlier) = (away, away, away, away)
+        heard.view.progress = { _ in (0, true) }
+        online.view.isAt = { _ in true }
+        joint.view.members.votersOutgoing = [n1, n2, n5]
+        earlier.view.accepted = 6
+        let refilled = try Case(
+            own: n1,
+            voters: [n1, n2],
+            target: [node(2, 2), n4],
+            inactive: [n4]
+        )
+        for one in [heard, online, joint, earlier, refilled] {
+            #expect(one.view.steadyVoters(one.info) == nil)
+        }
+    }
+
     @Test func `the last whole copies stay until another one is repaired`() throws {
         for own in [n1, n2] {
             var one = try Case(own: own, voters: [n1, n2, n3], target: [n2])
@@ -391,6 +410,24 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
                 for target in Self.subsets(Self.nodes) where !target.isEmpty {
                     try body(voters, learners, target)
                 }
+            }
+        }
+    }
+
+    @Test func `no step changes voters that are called steady`() throws {
+        try forEach { voters, learners, target in
+            for node in Self.nodes where node != voters[0] {
+                let one = try Case(
+                    own: voters[0],
+                    voters: voters,
+                    learners: learners,
+                    target: target,
+                    inactive: [node]
+                )
+                guard let steady = one.view.steadyVoters(one.info),
+                    case .change(let changes) = one.step
+                else { continue }
+                #expect(try one.members(after: changes).voters == steady, "\(changes)")
             }
         }
     }

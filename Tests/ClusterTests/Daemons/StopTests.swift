@@ -117,6 +117,28 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a move to a broker that is away holds no other broker up`() async throws {
+            var shape = Self.shape(waiting: 600_000)
+            shape.brokers = 4
+            try await TestCluster.run("stop-move", shape) { cluster in
+                try await cluster.succeed("topic", "create orders --replication-factor 3")
+                try await cluster.succeed("cluster", "reassign orders --to 1,2,3")
+                #expect(try await cluster.broker(4).stop() == .status(0))
+                try await cluster.untilAway(4)
+                try await cluster.succeed("cluster", "reassign orders --to 1,2,4 --no-wait")
+                try await eventually("broker 1 may stop") {
+                    try await cluster.canStop(1).exit == .status(0)
+                }
+                #expect(try await cluster.broker(1).stop() == .status(0))
+                try await cluster.untilAway(1)
+                try await eventually("broker 2 is needed until broker 1 is back") {
+                    let answer = try await cluster.canStop(2, asking: 2)
+                    return answer.exit == .status(1)
+                        && answer.output.contains("  orders-0 (away or behind: 1)")
+                }
+            }
+        }
+
         @Test func `brokers that are asked at once stop one after another`() async throws {
             try await TestCluster.run("roll", Self.shape(waiting: 600_000)) { cluster in
                 try await cluster.create("orders", partitions: 3)
