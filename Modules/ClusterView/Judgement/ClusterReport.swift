@@ -329,7 +329,8 @@ public struct ClusterReport: Sendable {
         coming.isEmpty ? [] : coming[PartitionName(topic, partition.id)] ?? []
     }
 
-    private func shortages(
+    /// The partitions for which `brokers` names any, by topic.
+    func shortages(
         _ brokers: (String, PartitionDescription) -> [Int32]
     ) -> [Shortage] {
         cluster.topics.compactMap { topic in

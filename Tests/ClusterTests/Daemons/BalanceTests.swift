@@ -56,6 +56,10 @@ extension ClusterTests {
                     let text = try await cluster.succeed("cluster", "balance --dry-run")
                     return text.hasSuffix(remark) && !text.contains("to move")
                 }
+                try await eventually("the doctor names the move") {
+                    try await cluster.attempt("cluster", "doctor").output
+                        .contains("A move waits while broker 3 is away: one: partition 0.")
+                }
                 try await cluster.succeed("topic", "create b --partitions 4 --replication-factor 1")
                 try await cluster.succeed("cluster", "reassign b --to 1")
                 try await eventually("a plan with moves says it") {

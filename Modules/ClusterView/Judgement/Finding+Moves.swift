@@ -1,0 +1,56 @@
+import KafkaClient
+import Wording
+
+extension Finding {
+    /// Moves that cannot end while brokers of their targets are away or full, by topic.
+    ///
+    /// A partition without a leader has a finding of its own, and no other target would help it.
+    static func waitingMoves(_ report: ClusterReport) -> [Finding] {
+        // Without the controllers no move ends, and the list does not tell how far one has come.
+        guard !report.moves.isEmpty, case .success = report.controllers else { return [] }
+        // Others may reach a broker that only does not answer here.
+        let away = report.brokersAway.filter { !report.cluster.unreachedBrokers.contains($0) }
+        let full = report.cluster.brokers.filter { $0.condition?.isFull == true }.map(\.id)
+        let moves = Dictionary(report.moves.map { ($0.partition, $0) }) { first, _ in first }
+        let waiting = report.shortages { topic, partition in
+            guard partition.leader >= 0, let move = moves[PartitionName(topic, partition.id)]
+            else { return [] }
+            let unfilled = move.adding.filter { !partition.inSync.contains($0) }
+            return awaited(by: move, among: away) + unfilled.filter(full.contains)
+        }
+        return waiting.map { waitingMove($0, full: full) }
+    }
+
+    /// The brokers that a move needs: all that get a copy, and a majority of its target.
+    private static func awaited(by move: ReassignmentDescription, among away: [Int32]) -> [Int32] {
+        let target = move.replicas.filter { !move.removing.contains($0) }
+        let absent = target.filter(away.contains)
+        return absent.count * 2 >= target.count ? absent : absent.filter(move.adding.contains)
+    }
+
+    private static func waitingMove(_ shortage: ClusterReport.Shortage, full: [Int32]) -> Finding {
+        var (causes, remedies) = ([String](), [String]())
+        let away = shortage.brokers.filter { !full.contains($0) }
+        if !away.isEmpty {
+            causes.append("broker \(Words.list(away)) is away")
+            remedies.append("Bring back broker \(Words.list(away)).")
+        }
+        let full = shortage.brokers.filter(full.contains)
+        if !full.isEmpty {
+            causes.append("the disk of broker \(Words.list(full)) is full")
+            remedies.append("Make room on the disk of broker \(Words.list(full)).")
+        }
+        let isOne = shortage.partitions.count == 1
+        let first = "\(shortage.topic)/\(shortage.partitions[0])"
+        let reassign = { "martlet cluster reassign \(ShellWord.topic(first, with: $0))" }
+        return Finding(
+            what: "\(isOne ? "A move waits" : "Moves wait") while "
+                + "\(causes.joined(separator: " and ")): \(shortage.name).",
+            advice: """
+                \(remedies.joined(separator: " ")) \
+                Or\(isOne ? "" : ", for each partition,") choose other brokers: \
+                \(reassign("--to BROKERS")); or take the move back: \(reassign("--cancel"))
+                """
+        )
+    }
+}

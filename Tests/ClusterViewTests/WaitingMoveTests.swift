@@ -1,0 +1,88 @@
+import Model
+import Testing
+
+@testable import ClusterView
+@testable import KafkaClient
+
+@Suite struct WaitingMoveTests {
+    /// What is said of moves while all partitions of a topic go from brokers 1, 2, 3 to a target.
+    private func findings(
+        to target: [Int32],
+        away: [Int32],
+        full: [Int32] = [],
+        unreached: [Int32] = [],
+        leader: Int32 = 1,
+        partitions: Int32 = 1
+    ) -> [Finding] {
+        let before: [Int32] = [1, 2, 3]
+        let adding = target.filter { !before.contains($0) }
+        let all = before + adding
+        let described = (0..<partitions).map { number in
+            PartitionDescription(
+                id: number,
+                leader: leader,
+                leaderEpoch: 1,
+                replicas: all,
+                inSync: before.filter { !away.contains($0) },
+                offline: away
+            )
+        }
+        let moves = described.map { partition in
+            ReassignmentDescription(
+                partition: PartitionName("t", partition.id),
+                replicas: all,
+                adding: adding,
+                removing: before.filter { !target.contains($0) }
+            )
+        }
+        let brokers = all.filter { !away.contains($0) }.map { (id: Int32) in
+            var broker = BrokerDescription(id: id, address: Address(host: "h", port: Int(id)))
+            broker.condition = BrokerCondition(diskState: full.contains(id) ? 2 : 0)
+            return broker
+        }
+        let topic = TopicDescription(name: "t", id: .zero, isInternal: false, partitions: described)
+        var cluster = ClusterDescription(controllerID: 1, brokers: brokers, topics: [topic])
+        cluster.unreachedBrokers = unreached
+        let quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: [])
+        let report = ClusterReport(
+            cluster: cluster,
+            moves: moves,
+            controllers: .success(quorum),
+            copiesMin: [:],
+            leavingBrokers: [],
+            addresses: [:]
+        )
+        return Finding.all(report).filter { $0.advice.hasSuffix("--cancel") }
+    }
+
+    @Test func `a move to a broker that is away is named, with the ways out`() throws {
+        let finding = try #require(findings(to: [1, 2, 4], away: [4]).first)
+        #expect(finding.what == "A move waits while broker 4 is away: t: partition 0.")
+        #expect(finding.advice.hasPrefix("Bring back broker 4. Or"))
+        #expect(finding.advice.contains("martlet cluster reassign t/0 --to BROKERS"))
+        #expect(finding.advice.hasSuffix("martlet cluster reassign t/0 --cancel"))
+        let many = findings(to: [1, 4, 5], away: [5], partitions: 3).map(\.what)
+        #expect(many == ["Moves wait while broker 5 is away: t: partitions 0-2."])
+    }
+
+    @Test func `a full disk holds up the move that brings a copy there`() throws {
+        let finding = try #require(findings(to: [1, 2, 4], away: [], full: [4]).first)
+        #expect(finding.what == "A move waits while the disk of broker 4 is full: t: partition 0.")
+        #expect(finding.advice.hasPrefix("Make room on the disk of broker 4. Or"))
+        #expect(findings(to: [1, 2, 4], away: [], full: [3]).isEmpty)
+        let both = findings(to: [1, 4, 5], away: [5], full: [4]).first?.what
+        #expect(both?.contains("broker 5 is away and the disk of broker 4 is full") == true)
+    }
+
+    @Test func `a copy that stays is waited for only if the target has no majority without it`() {
+        #expect(findings(to: [1, 3], away: [3]).count == 1)
+        #expect(findings(to: [1, 3, 4], away: [3]).isEmpty)
+    }
+
+    @Test func `a move that goes on, or lacks a leader, is not blamed on its target`() {
+        #expect(findings(to: [1, 2, 4], away: []).isEmpty)
+        #expect(findings(to: [1, 2, 4], away: [3]).isEmpty)
+        #expect(findings(to: [1, 2, 4], away: [4], unreached: [4]).isEmpty)
+        #expect(findings(to: [1, 2, 4], away: [4], leader: -1).isEmpty)
+    }
+}
