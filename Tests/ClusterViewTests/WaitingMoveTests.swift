@@ -74,6 +74,34 @@ import Testing
         #expect(both?.contains("broker 5 is away and the disk of broker 4 is full") == true)
     }
 
+    @Test func `a new controller that is away is named, and a successor only once`() {
+        func said(learner: Int32, isActive: Bool) -> [String] {
+            let controllers = [
+                ControllerDescription(id: 1, isVoter: true, isActive: true, end: 9),
+                ControllerDescription(id: learner, isVoter: false, isActive: isActive, end: 0),
+            ]
+            let quorum = QuorumDescription(
+                leader: 1,
+                epoch: 1,
+                committed: 9,
+                controllers: controllers
+            )
+            let report = ClusterReport(
+                cluster: ClusterDescription(controllerID: 1, brokers: [], topics: []),
+                moves: [],
+                controllers: .success(quorum),
+                copiesMin: [:],
+                leavingBrokers: [],
+                addresses: [:]
+            )
+            return Finding.all(report).map(\.what)
+        }
+        let away = said(learner: 2, isActive: false)
+        #expect(away == ["Controller 2 is being added, but is away: it has no vote yet."])
+        #expect(said(learner: 2, isActive: true).isEmpty)
+        #expect(said(learner: 1, isActive: false).isEmpty)
+    }
+
     @Test func `a copy that stays is waited for only if the target has no majority without it`() {
         #expect(findings(to: [1, 3], away: [3]).count == 1)
         #expect(findings(to: [1, 3, 4], away: [3]).isEmpty)

@@ -21,6 +21,24 @@ extension Finding {
         return waiting.map { waitingMove($0, full: full) }
     }
 
+    /// New controllers that get no vote while they are away.
+    ///
+    /// One that replaces a voter is named as that voter.
+    static func waitingControllers(_ report: ClusterReport) -> [Finding] {
+        let all = (try? report.controllers.get())?.controllers ?? []
+        let voters = all.filter(\.isVoter).map(\.id)
+        return all.filter { !$0.isActive && !voters.contains($0.id) }.map { new in
+            Finding(
+                what: "Controller \(new.id) is being added, but is away: it has no vote yet.",
+                advice: """
+                    Start controllerd there. If it runs, journalctl -u controllerd there says why \
+                    the leader does not hear it. To go on without it: \
+                    martlet cluster remove-controller \(new.id)
+                    """
+            )
+        }
+    }
+
     /// The brokers that a move needs: all that get a copy, and a majority of its target.
     private static func awaited(by move: ReassignmentDescription, among away: [Int32]) -> [Int32] {
         let target = move.replicas.filter { !move.removing.contains($0) }

@@ -23,7 +23,7 @@ public struct Finding: Encodable, Equatable, Sendable {
     public static func all(_ report: ClusterReport) -> [Finding] {
         let worst: [Finding] =
             controllers(report) + brokersAway(report) + leaderless(report) + withoutRoom(report)
-            + uncheckedRights(report) + waitingMoves(report)
+            + uncheckedRights(report) + waitingMoves(report) + waitingControllers(report)
         return worst + disks(report) + troubles(report) + behind(report) + transactions(report)
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
             + crowdedRacks(report)
