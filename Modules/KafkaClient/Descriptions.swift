@@ -232,6 +232,11 @@ public struct ReassignmentDescription: Equatable, Sendable {
         self.adding = adding
         self.removing = removing
     }
+
+    /// The brokers that are to get a copy and have no room for it: the move waits for them.
+    public func fullTakers(among brokers: [BrokerDescription]) -> [Int32] {
+        brokers.filter { $0.condition?.isFull == true && adding.contains($0.id) }.map(\.id)
+    }
 }
 
 /// The cluster's controllers, as the one that leads sees them.

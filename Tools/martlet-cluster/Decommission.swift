@@ -70,7 +70,7 @@ struct Decommission: ToolCommand {
         guard plan.blockedCount == 0 else { throw failure(plan) }
     }
 
-    /// Names the moves of this broker's partitions that wait for brokers or leaders; nil if none.
+    /// Names the moves of this broker's partitions that wait for brokers, leaders or room, if any.
     ///
     /// The plan leaves out what moves already, so it does not call these blocked.
     ///
@@ -95,14 +95,32 @@ struct Decommission: ToolCommand {
             awaited.formUnion(needed)
         }
         let named = Set(names)
-        let rest = moves.filter { isQueued || $0.replicas.contains(id) }
-            .filter { !named.contains("\($0.partition)") }
+        let relevant = moves.filter { isQueued || $0.replicas.contains(id) }
+        let rest = relevant.filter { !named.contains("\($0.partition)") }
         let leaderless = await Self.leaderless(among: rest, online: online, client)
-        guard !names.isEmpty else { return leaderless }
-        let line =
+        let full = await withoutRoom(among: relevant, client)
+        let away =
             "  \(Self.some(of: names)): the move waits while broker "
             + "\(Words.list(awaited.sorted())) is away; martlet cluster doctor says what to do"
-        return leaderless.map { "\(line)\n\($0)" } ?? line
+        let lines: [String] = [names.isEmpty ? nil : away, leaderless, full].compactMap { $0 }
+        return lines.isEmpty ? nil : lines.joined(separator: "\n")
+    }
+
+    /// Names the moves to brokers whose disks have filled up since; nil if there are none.
+    private func withoutRoom(
+        among moves: [ReassignmentDescription],
+        _ client: ClusterClient
+    ) async -> String? {
+        guard !moves.isEmpty, let all = try? await client.survey(topics: []).brokers
+        else { return nil }
+        // A copy that was to come to this broker gets another target.
+        let others = all.filter { $0.id != id }
+        let stalled = moves.filter { !$0.fullTakers(among: others).isEmpty }
+        guard !stalled.isEmpty else { return nil }
+        let full = Set(stalled.flatMap { $0.fullTakers(among: others) }).sorted()
+        let names = Self.some(of: stalled.map { "\($0.partition)" })
+        return "  \(names): the move waits while the disk of broker \(Words.list(full)) is full; "
+            + "martlet cluster doctor says what to do"
     }
 
     /// Names the moves whose partitions have no leader; nil if all have one.

@@ -15,8 +15,8 @@ extension Finding {
         let waiting = report.shortages { topic, partition in
             guard partition.leader >= 0, let move = moves[PartitionName(topic, partition.id)]
             else { return [] }
-            let unfilled = move.adding.filter { !partition.inSync.contains($0) }
-            return awaited(by: move, among: away) + unfilled.filter(full.contains)
+            let takers = move.fullTakers(among: report.cluster.brokers)
+            return awaited(by: move, among: away) + takers.filter { !partition.inSync.contains($0) }
         }
         return waiting.map { waitingMove($0, full: full) }
     }

@@ -90,6 +90,27 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a decommission names a move that waits for room`() async throws {
+            var shape = ClusterShape()
+            // Clients' records are refused while the controller still has room.
+            shape.brokerSettings = ["disk_low_percent": "30", "disk_full_percent": "30"]
+            try await withDisk("400m") {
+                try await TestCluster.run("filled-up", shape) { cluster in
+                    try await cluster.succeed("topic", "create logs --replication-factor 1")
+                    try await cluster.succeed("cluster", "reassign logs --to 1")
+                    // Broker 3 holds the move up, however little there is to copy.
+                    #expect(try await cluster.broker(3).stop() == .status(0))
+                    try await cluster.succeed("cluster", "reassign logs --to 1,2,3 --no-wait")
+                    let fill = "fallocate -l $(($(df -m --output=avail . | tail -1) - 80))M other"
+                    _ = try await runCommand("sh", ["-c", fill], in: cluster.directory)
+                    try await eventually("the full disk is named") {
+                        try await cluster.attempt("cluster", "decommission 1 --dry-run").errors
+                            .contains("logs-0: the move waits while the disk of broker 2 is full")
+                    }
+                }
+            }
+        }
+
         @Test func `deleting records makes room after segments have taken all that they could`()
             async throws
         {
