@@ -228,6 +228,7 @@ public final class Broker {
         let now = NIODeadline.now()
         metadata.expireWaits(at: now)
         if ticks % 10 == 0 { lookAtPartitions() }
+        if ticks % 10 == 0 { journal?.look() }
         shard.tick(ticks, isLed: controllers?.standing == .led)
         // A broker without metadata must not lead: it sends clients to other brokers, and these
         // would send them back.

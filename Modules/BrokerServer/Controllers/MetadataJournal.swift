@@ -20,6 +20,9 @@ public final class MetadataJournal {
     /// A file that is larger, and several times as large as its snapshot, begins anew.
     static let bytesMax: UInt64 = 4 << 20
     private static let snapshotsMax: UInt64 = 4
+    /// How many looks a lost file waits for its successor. If the whole directory was taken away,
+    /// the daemon ends before, and leaves nothing in what is there now.
+    static let looksOfPatience = 3
 
     private let directory: String
     private let files: any FileStore
@@ -34,6 +37,11 @@ public final class MetadataJournal {
     private var isPausing = false
     /// Whether the last write failed: its changes are neither in the file nor in `waiting`.
     private var isFailing = false
+    private var isLooking = false
+    /// A file that a start would not find as it was written, and the looks since that is known.
+    private var loss: (file: any OpenFile, looks: Int)?
+    /// Whether a new file is needed although nothing has changed.
+    private var needsNewFile = false
     private var flushes: [() -> Void] = []
     /// Whether damage has hidden later changes from ``read(of:)``.
     private(set) var wasReadInPart = false
@@ -46,6 +54,8 @@ public final class MetadataJournal {
         var isSynced: Bool
 
         var isOverfull: Bool { position > max(bytesMax, snapshotEnd * snapshotsMax) }
+        /// Blocks.
+        var isLost: Bool { file.isDisplaced || ((try? file.size()) ?? position) < position }
     }
 
     private typealias Job = @Sendable () throws(DiskError) -> Ending
@@ -119,6 +129,34 @@ public final class MetadataJournal {
         work()
     }
 
+    /// Begins a new file if somebody has removed or replaced this one, or cut it short; to be
+    /// called about once a second.
+    ///
+    /// Writes to such a file succeed, but neither a start nor a recovery would find them.
+    func look() {
+        guard let ending, !isLooking else { return }
+        if let (file, looks) = loss, file === ending.file {
+            loss = (file, looks + 1)
+            guard looks + 1 >= Self.looksOfPatience, !isWriting else { return }
+            BrokerLogLines.metadataCopyLost(path, logger)
+            self.ending = nil
+            loss = nil
+            needsNewFile = true
+            return work()
+        }
+        loss = nil
+        isLooking = true
+        let eventLoop = eventLoop
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        executor.run {
+            let isLost = ending.isLost
+            eventLoop.execute {
+                bound.value.isLooking = false
+                if isLost { bound.value.loss = (ending.file, 0) }
+            }
+        }
+    }
+
     private func work() {
         guard !isWriting else { return }
         guard let job = nextJob() else { return endFlushes() }
@@ -138,7 +176,7 @@ public final class MetadataJournal {
         if let ending, waiting.isEmpty {
             return ending.isSynced || !isUrgent ? nil : sync(ending)
         }
-        guard !waiting.isEmpty || isFailing else { return nil }
+        guard !waiting.isEmpty || isFailing || needsNewFile else { return nil }
         let frames = waiting
         waiting = []
         if let last = frames.lastIndex(where: { $0.kind == .snapshot }) {
@@ -151,6 +189,7 @@ public final class MetadataJournal {
 
     private func written(_ result: Result<Ending, DiskError>) {
         isWriting = false
+        needsNewFile = false
         switch result {
         case .success(let ending):
             self.ending = ending
@@ -225,5 +264,13 @@ extension MetadataJournal {
             synced.isSynced = true
             return synced
         }
+    }
+}
+
+extension BrokerLogLines {
+    static func metadataCopyLost(_ path: String, _ logger: Logger) {
+        logger.warning(
+            "\(path) was removed, replaced or cut short while it was in use: it is written again"
+        )
     }
 }

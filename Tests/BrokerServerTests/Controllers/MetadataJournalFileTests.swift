@@ -103,6 +103,36 @@ import Testing
         #expect(run.reread().read() == run.metadata)
     }
 
+    @Test(arguments: ["removed", "replaced", "cut"])
+    func `a file that is lost while it is in use is written again`(how: String) throws {
+        let run = JournalRun()
+        run.commitSome(2)
+        let older = try #require(run.bytes)
+        run.commit(.allocateProducerIDs(1))
+        switch how {
+        case "removed": try run.files.remove(JournalRun.path)
+        case "replaced": try run.files.replace(MetadataJournal.name, in: "/data", with: older)
+        default: try run.files.open(JournalRun.path, .write).truncate(to: UInt64(older.count))
+        }
+        let left = run.bytes
+        run.look(times: MetadataJournal.looksOfPatience)
+        #expect(run.bytes == left, "the whole directory may have been taken away")
+        run.look(times: 1)
+        #expect(run.reread().read() == run.metadata)
+        run.commit(.allocateProducerIDs(1))
+        run.look(times: 10)
+        #expect(run.reread().read() == run.metadata)
+        #expect(run.log.texts.count { $0.contains("written again") } == 1)
+    }
+
+    @Test func `a file that a new snapshot has replaced is not called lost`() throws {
+        let run = JournalRun()
+        run.commitSome(2)
+        run.journal.append([.snapshot(run.metadata.json, at: run.metadata.version)])
+        run.look(times: 10)
+        #expect(run.log.lines.isEmpty)
+    }
+
     @Test func `a flush ends when a loss of power would take nothing any more`() throws {
         let run = JournalRun()
         run.commitSome(3)
@@ -210,6 +240,13 @@ private final class JournalRun {
             executor.runAll()
             loop.run()
         } while executor.count > 0
+    }
+
+    func look(times: Int) {
+        for _ in 0..<times {
+            journal.look()
+            settle()
+        }
     }
 
     /// Applies a command and lets the journal write it, with blanks after its text.
