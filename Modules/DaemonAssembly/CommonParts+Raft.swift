@@ -49,6 +49,11 @@ extension CommonParts {
             )
         } catch {
             var advice = error.isOfWholeDirectory ? remedy : ""
+            if error.isOfIdentity {
+                advice = "; put this one file back from a backup of this directory, even from an "
+                advice += "old one, and start again. Without it the directory cannot be used"
+                advice += remedy
+            }
             // No consent helps against this read, or the error would name it.
             if case .disk(let failure) = error, failure.isUnreadable {
                 advice = "; start again when the disk works. If that place is bad for ever, "

@@ -90,18 +90,17 @@ struct DataDirectory: Equatable, Sendable {
             LogDirectory.unfinishedName,
         ]
         let names = try reading { () throws(DiskError) in try files.list(root) }
+        let isLaidOut = names.contains("partitions") && names.contains(Checkpoint.names[0])
+        let missing = RaftLogError.damaged(path: "\(root)/\(name)", reason: "the file is missing")
         guard names.allSatisfy({ ours.contains($0) || $0 == "lost+found" }) else {
             // A broker keeps further files beside its log.
-            if names.contains("partitions"), names.contains(Checkpoint.names[0]) {
-                throw .damaged(path: "\(root)/\(name)", reason: "the file is missing")
-            }
-            throw .notADataDirectory(path: root)
+            throw isLaidOut ? missing : .notADataDirectory(path: root)
         }
         for folder in ["partitions", "wal"] where names.contains(folder) {
             let inside = try reading { () throws(DiskError) in try files.list("\(root)/\(folder)") }
             // Without an identity there was never a group: something was lost, or is not ours.
             guard inside.allSatisfy({ $0.hasPrefix("spare-") }) else {
-                throw .missingHardState(path: "\(root)/\(folder)")
+                throw isLaidOut ? missing : .missingHardState(path: "\(root)/\(folder)")
             }
         }
         let directory = DataDirectory(id: id, cluster: cluster)

@@ -161,6 +161,12 @@ extension RaftLogError {
         default: false
         }
     }
+
+    /// Whether it is about the file `directory_id`, of which any copy will do.
+    public var isOfIdentity: Bool {
+        guard case .damaged(let path, _) = self else { return false }
+        return path.hasSuffix("/\(DataDirectory.name)")
+    }
 }
 
 extension RaftLogError: CustomStringConvertible {

@@ -118,6 +118,28 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a copy of a lost identity is asked for before the directory is given up`(
+        isRemoved: Bool
+    ) async throws {
+        try await open(try makeParts()).close()
+        let file = URL(fileURLWithPath: "\(data)/directory_id")
+        let saved = try Data(contentsOf: file)
+        try FileManager.default.createDirectory(
+            atPath: "\(data)/partitions/one",
+            withIntermediateDirectories: false
+        )
+        try saved.dropLast(3).write(to: file)
+        if isRemoved { try FileManager.default.removeItem(at: file) }
+        let failure = await #expect(throws: DaemonFailure.self) {
+            _ = try await self.open(try self.makeParts())
+        }
+        #expect(failure?.reason.contains("put this one file back") == true)
+        try FileManager.default.removeItem(atPath: "\(data)/partitions/one")
+        try saved.write(to: file)
+        try await open(try makeParts()).close()
+    }
+
     @Test(arguments: ["wal", "partitions"])
     func `a folder that is missing is named, with the remedy`(name: String) async throws {
         try await open(try makeParts()).close()
