@@ -155,7 +155,11 @@ extension LogDirectory {
     }
 
     private static func firstStateMissing(_ view: GroupView) -> RaftLogError {
-        let reason = "the state at its beginning, after entry \(view.start.index), is not whole"
+        let name = SnapshotFile.name(view.start.index, StatePointFiles.ending)
+        let reason = """
+            the state at its beginning is not whole; if the partition gets no leader, stop this \
+            broker and give it the file \(name) from a sound copy or from a backup
+            """
         return .damaged(path: view.directory, reason: reason)
     }
 

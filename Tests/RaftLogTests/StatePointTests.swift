@@ -254,7 +254,8 @@ import Testing
         harness.files.restart(after: .nothing)
         again = try Harness(harness.files)
         log = try #require(again.groups[1001])
-        #expect(throws: RaftLogError.self) { try again.directory.loadState(of: log) }
+        let error = #expect(throws: RaftLogError.self) { try again.directory.loadState(of: log) }
+        #expect(error?.description.contains("the file 00000000000000000004.state") == true)
     }
 
     @Test func `a log can lose all of its records and goes on`() throws {
