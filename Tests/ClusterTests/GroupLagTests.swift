@@ -28,4 +28,18 @@ import Testing
         #expect(throws: Never.self) { try Describe.export([done]) }
         #expect(throws: (any Error).self) { try Describe.export([done, lost]) }
     }
+
+    @Test func `an offset beyond the end does not pass for a group that has read all`() {
+        let name = PartitionName("orders", 0)
+        let ahead = GroupReport.Partition(name: name, committed: 2_600, end: 413)
+        let others = [
+            GroupReport.Partition(name: name, committed: 9, end: 9),
+            GroupReport.Partition(name: name, committed: 9, end: nil),
+            GroupReport.Partition(name: name, committed: nil, end: 9),
+            GroupReport.Partition(name: name, committed: 9, end: 8, undone: 0),
+        ]
+        #expect(GroupReport.beyondEndText(of: others) == nil)
+        let warning = GroupReport.beyondEndText(of: others + [ahead])
+        #expect(warning?.hasPrefix("The group is beyond the end of 1 partition: ") == true)
+    }
 }

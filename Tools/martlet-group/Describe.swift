@@ -144,6 +144,9 @@ struct Describe: ToolCommand {
             ])
         }
         print(table.text, terminator: "")
+        if let warning = GroupReport.beyondEndText(of: report.partitions) {
+            print(AdvisedCommands.naming(in: warning))
+        }
     }
 }
 
@@ -190,6 +193,20 @@ struct GroupReport {
         let silent = silentCount(of: partitions)
         guard silent > 0 else { return text }
         return "\(text) or more: no answer from \(Words.count(silent, "partition"))"
+    }
+
+    /// A warning if offsets lie beyond their ends: the lag is 0 there, whatever is unread.
+    static func beyondEndText(of partitions: [Partition]) -> String? {
+        let count = partitions.count { partition in
+            guard partition.undone == nil, let committed = partition.committed,
+                let end = partition.end
+            else { return false }
+            return committed > end
+        }
+        guard count > 0 else { return nil }
+        return "The group is beyond the end of \(Words.count(count, "partition")): "
+            + "it may skip records there, although its lag is 0.\n"
+            + "`martlet cluster doctor` says what to do."
     }
 
     /// How many partitions are missing from the lag because their leader has not answered.
