@@ -18,8 +18,7 @@ extension BackupRun {
         var ends: [PartitionName: LogMark]
         /// Partitions in which a transaction may have been under way; empty only if none was.
         var busy: [PartitionName]
-        /// The ends at the first look. A transaction that began before them is not waited for
-        /// again.
+        /// The ends at the first look; a transaction from before them is not waited for again.
         var overdue: [PartitionName: LogMark] = [:]
     }
 

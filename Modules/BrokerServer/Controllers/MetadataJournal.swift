@@ -20,8 +20,9 @@ public final class MetadataJournal {
     /// A file that is larger, and several times as large as its snapshot, begins anew.
     static let bytesMax: UInt64 = 4 << 20
     private static let snapshotsMax: UInt64 = 4
-    /// How many looks a lost file waits for its successor. If the whole directory was taken away,
-    /// the daemon ends before, and leaves nothing in what is there now.
+    /// After so many further looks a lost file is written again.
+    ///
+    /// If the whole directory was taken away, the daemon ends before that and writes nothing there.
     static let looksOfPatience = 3
 
     private let directory: String

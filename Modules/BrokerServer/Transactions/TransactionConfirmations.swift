@@ -54,7 +54,7 @@ struct TransactionConfirmations {
     static let furtherIDsMax = 1_000
     /// After this time the coordinator is asked again; by then every call has failed.
     private static let patience = TimeAmount.seconds(60)
-    /// A longer id is not kept, to save memory. The coordinator is then asked about every batch.
+    /// A longer id is not kept, to save memory: the coordinator is then asked about every batch.
     private static let keptIDBytesMax = 512
 
     /// By producer and transactional id; no inner table is empty.
