@@ -164,6 +164,7 @@ import Testing
             return Finding.all(report).first { $0.what.contains("damaged data") }?.advice
         }
         #expect(advice(inSync: [])?.contains("damaged as a whole") == true)
+        #expect(advice(inSync: [])?.contains("names a .state file, put that back") == true)
         #expect(advice(inSync: [1])?.contains("damaged as a whole") == false)
         #expect(advice(inSync: [1])?.contains("No other copy can repair") == true)
         #expect(advice(inSync: [1, 2])?.contains("Other copies repair") == true)

@@ -346,7 +346,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             lacksLeader
             ? "That needs a leader: if all copies lack the same records and none leads, see "
                 + "\"same records\" in martlet-operations(7). "
-                + "If the journal names no offsets and the partition has no leader, "
+                + "If the journal names a .state file, put that back as it says, before all "
+                + "else. If it names neither that nor offsets and the partition has no leader, "
                 + "the copy is damaged as a whole: "
                 + "save its folder, whose .log files hold the records, before martlet topic "
                 + "recover; see martlet-operations(7). " : ""
