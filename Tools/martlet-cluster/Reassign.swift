@@ -70,6 +70,7 @@ struct Reassign: ToolCommand {
             // Else their copies could not be counted, and their moves would never be seen to end.
             try await client.requireVisible(topics: places.map(\.topic))
             if let target { await warnOfAcksAll(with: target.count, client) }
+            if let target { await warnOfFullDisks(target, moves.map(\.partition), client) }
             if let target, !yes { try await ask(moves.map(\.partition), target.count, client) }
             var begun: [ReassignmentWatch] = []
             var firstError: (any Error)?
@@ -105,6 +106,26 @@ struct Reassign: ToolCommand {
                 let what = "after the move, '\(topic.name)' is not writable \(remark)"
                 Terminal.say("martlet cluster: warning: \(what)")
             }
+        }
+    }
+
+    /// Names the brokers that would get a copy although their disks are full.
+    private func warnOfFullDisks(
+        _ target: [Int32],
+        _ partitions: [PartitionName],
+        _ client: ClusterClient
+    ) async {
+        let topics = Set(partitions.map(\.topic)).sorted()
+        guard let cluster = try? await client.survey(topics: topics) else { return }
+        let described = cluster.partitionsByName
+        for broker in cluster.brokers where broker.condition?.isFull == true {
+            guard target.contains(broker.id),
+                partitions.contains(where: { described[$0]?.replicas.contains(broker.id) == false })
+            else { continue }
+            Terminal.say(
+                "martlet cluster: warning: the disk of broker \(broker.id) is full. The move takes "
+                    + "its last room, and may wait for more; --cancel takes it back"
+            )
         }
     }
 

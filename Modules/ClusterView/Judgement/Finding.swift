@@ -285,8 +285,8 @@ public struct Finding: Encodable, Equatable, Sendable {
                             + "mkdir -p \(path) && touch \(path)/new-disk (as the user of "
                             + "brokerd). Then restart the broker. If that does not help, its "
                             + "journal names the cause. If the directory stays away for "
-                            + "missing_directory_wait_ms (10 minutes by default), its copies are "
-                            + "filled again on other disks."
+                            + "the controllers' missing_directory_wait_ms (10 minutes by default), "
+                            + "its copies are filled again on other disks."
                     )
                 )
             }

@@ -97,7 +97,8 @@ extension ClusterTests {
             try await withDisk("400m") {
                 try await TestCluster.run("filled-up", shape) { cluster in
                     try await cluster.succeed("topic", "create logs --replication-factor 1")
-                    try await cluster.succeed("cluster", "reassign logs --to 1")
+                    try await cluster.succeed("topic", "create more --replication-factor 1")
+                    try await cluster.succeed("cluster", "reassign logs more --to 1")
                     // Broker 3 holds the move up, however little there is to copy.
                     #expect(try await cluster.broker(3).stop() == .status(0))
                     try await cluster.succeed("cluster", "reassign logs --to 1,2,3 --no-wait")
@@ -107,6 +108,11 @@ extension ClusterTests {
                         try await cluster.attempt("cluster", "decommission 1 --dry-run").errors
                             .contains("logs-0: the move waits while the disk of broker 2 is full")
                     }
+                    let move = try await cluster.attempt(
+                        "cluster",
+                        "reassign more --to 1,2,3 --no-wait"
+                    )
+                    #expect(move.errors.contains("is full. The move takes"), "\(move.report)")
                 }
             }
         }
