@@ -53,10 +53,14 @@ public final class MetadataJournal {
         var position: UInt64
         let snapshotEnd: UInt64
         var isSynced: Bool
+        /// Whether a write began beyond the file's end; the size is right again after that.
+        var hasHole = false
 
         var isOverfull: Bool { position > max(bytesMax, snapshotEnd * snapshotsMax) }
         /// Blocks.
-        var isLost: Bool { file.isDisplaced || ((try? file.size()) ?? position) < position }
+        var isShort: Bool { ((try? file.size()) ?? position) < position }
+        /// Blocks.
+        var isLost: Bool { hasHole || file.isDisplaced || isShort }
     }
 
     private typealias Job = @Sendable () throws(DiskError) -> Ending
@@ -250,8 +254,9 @@ extension MetadataJournal {
         { () throws(DiskError) in
             var bytes: [UInt8] = []
             for frame in frames { frame.write(to: &bytes) }
-            try ending.file.write(bytes, at: ending.position)
             var longer = ending
+            if ending.isShort { longer.hasHole = true }
+            try ending.file.write(bytes, at: ending.position)
             longer.position += UInt64(bytes.count)
             longer.isSynced = false
             return longer

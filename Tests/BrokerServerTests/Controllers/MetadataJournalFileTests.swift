@@ -125,6 +125,18 @@ import Testing
         #expect(run.log.texts.count { $0.contains("written again") } == 1)
     }
 
+    @Test func `a cut is noticed although a change is written before the next look`() throws {
+        let run = JournalRun()
+        run.commitSome(3)
+        try run.files.open(JournalRun.path, .write).truncate(to: 0)
+        run.commit(.allocateProducerIDs(1))
+        run.commit(.allocateProducerIDs(1))
+        run.look(times: MetadataJournal.looksOfPatience + 1)
+        #expect(run.reread().read() == run.metadata)
+        run.look(times: 10)
+        #expect(run.log.texts.count { $0.contains("written again") } == 1)
+    }
+
     @Test func `a file that a new snapshot has replaced is not called lost`() throws {
         let run = JournalRun()
         run.commitSome(2)
