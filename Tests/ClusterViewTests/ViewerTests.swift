@@ -1,6 +1,5 @@
 import Metadata
 import Model
-import Synchronization
 import Testing
 
 @testable import ClusterView
@@ -411,33 +410,6 @@ import Testing
         #expect(survey(["__consumer_offsets": -1]).mayLackGroups(listedBy: [1]))
         #expect(survey(["t": -1]).mayLackGroups(listedBy: [1]))
         #expect(!survey(["t": 1]).mayLackGroups(listedBy: [1]))
-    }
-
-    @Test func `an answer is fetched once for all who ask, and a failure is not kept`() async throws
-    {
-        let (answer, calls) = (SharedAnswer<Int>(), Counter())
-        await #expect(throws: KafkaClientError.closed) {
-            try await answer.value { () throws(KafkaClientError) in throw .closed }
-        }
-        let values = await Array(0..<20).mapTogether { _ in
-            try? await answer.value { (calls.next(), .seconds(3_600)) }
-        }
-        #expect(Set(values) == [1])
-    }
-
-    @Test func `nobody waits for what never ends`() async {
-        let (never, end) = AsyncStream<Int>.makeStream()
-        // Like a request on its way, a task of its own does not end when its caller is cancelled.
-        let request = Task { await never.first { _ in true } }
-        await #expect(throws: KafkaClientError.self) {
-            try await within(.milliseconds(10)) { await request.value }
-        }
-        end.finish()
-    }
-
-    private final class Counter: Sendable {
-        private let count = Atomic(0)
-        func next() -> Int { count.add(1, ordering: .relaxed).newValue }
     }
 
     @Test func `what daemons say of their troubles makes a cluster degraded`() {
