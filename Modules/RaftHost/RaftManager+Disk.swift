@@ -21,6 +21,8 @@ struct DiskView {
     var isLooking = false
     /// Whether a second has passed since the last look that tried again what waits for room.
     var isLookDue = false
+    /// How many of these looks there were.
+    var dueLooks: UInt64 = 0
     /// Whether so little is left above the limit that clients could fill it within a second.
     var isNearLimit = false
     /// Whether the end of the allowance was reported.
@@ -51,6 +53,9 @@ private struct DiskLook {
 extension RaftManager {
     /// How many ticks lie between two looks at the disk: one second.
     private static let lookTicks: UInt64 = 10
+
+    /// At every so many of these looks, the directory's identity is read.
+    private static let looksPerIdentity: UInt64 = 15
 
     /// With less room than this above the limit, the disk is looked at in every tick; bytes.
     private static let nearLimitBytes: UInt64 = 1 << 30
@@ -88,7 +93,12 @@ extension RaftManager {
             guard isDue || storage.disk.isNearLimit, !storage.disk.isLooking else { return }
             (storage.disk.isLooking, storage.disk.isLookDue) = (true, false)
             let hasRoom = storage.disk.state == .ample
-            executor.run {
+            if isDue { storage.disk.dueLooks += 1 }
+            let isIdentityDue = isDue && storage.disk.dueLooks % Self.looksPerIdentity == 0
+            executor.run { [logger] in
+                if isIdentityDue, let path = log.restoreIdentity() {
+                    StorageLogLines.identityRestored(path, logger)
+                }
                 if isDue {
                     if hasRoom { reserve.refill(keeping: limits.lowPercent) }
                     log.tryAgain()

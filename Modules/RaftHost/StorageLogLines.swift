@@ -13,6 +13,12 @@ public enum StorageLogLines {
         )
     }
 
+    static func identityRestored(_ path: String, _ logger: Logger) {
+        logger.warning(
+            "\(path) was removed or damaged while it was in use, and has been written again"
+        )
+    }
+
     /// Names the inodes if they are scarcer than the bytes: `df` alone would show room.
     static func freeShare(of room: DiskRoom) -> String {
         let bytes = DiskRoom(bytesFree: room.bytesFree, bytesTotal: room.bytesTotal)

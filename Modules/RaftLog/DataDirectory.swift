@@ -4,8 +4,8 @@ public import Model
 /// The file that makes a directory a data directory and gives it its identity.
 ///
 /// - Shape: text, one `key: value` per line, the last line with the CRC-32C of the others. It is
-///   written when everything else of an empty directory exists, and never again but for the
-///   cluster's id, which is added when it is learnt.
+///   written when everything else of an empty directory exists, again when the cluster's id is
+///   learnt, and if a running daemon finds it lost.
 struct DataDirectory: Equatable, Sendable {
     var id: DirectoryID
     /// nil before the daemon belongs to a cluster.

@@ -17,7 +17,9 @@ public final class LogDirectory: Sendable {
     /// The cluster that the directory belonged to when it was opened; nil while it had none.
     public let cluster: ClusterID?
     /// The cluster that it belongs to now.
-    private let adopted: Mutex<ClusterID?>
+    let adopted: Mutex<ClusterID?>
+    /// Whether the last look has missed a whole `directory_id`; held while that file is written.
+    let wasIdentityLost = Mutex(false)
     /// What was wrong with the write-ahead log at the start; nil when it was sound.
     ///
     /// The groups that it has cost something say so themselves.
@@ -195,21 +197,6 @@ public final class LogDirectory: Sendable {
             try reading { () throws(DiskError) in try adopted.write(path, files) }
         }
         return directory
-    }
-
-    /// Says which cluster the directory belongs to, once that is known; blocks.
-    public func adopt(_ cluster: ClusterID) throws(RaftLogError) {
-        let known = try DataDirectory.read(path, files)
-        if let known = known?.cluster, known != cluster {
-            throw .foreignCluster(found: known, expected: cluster)
-        }
-        let identity = DataDirectory(id: directoryID, cluster: cluster)
-        let (path, files) = (path, files)
-        try reading { () throws(DiskError) in try identity.write(path, files) }
-        adopted.withLock { $0 = cluster }
-        writer.step { writer in
-            writer.withSegments { writer.segments.cluster = cluster }
-        }
     }
 
     // MARK: Groups

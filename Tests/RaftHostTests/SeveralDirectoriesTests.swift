@@ -57,6 +57,18 @@ import Testing
         }
     }
 
+    @Test func `the look at a disk brings back a lost directory_id, and says so`() throws {
+        let cluster = try started()
+        try watchDisks(cluster)
+        let host = cluster.hosts[0]
+        let second = try #require(host.manager?.directories.last)
+        let files = try #require(host.second)
+        let path = "\(second.path)/directory_id"
+        try files.remove(path)
+        #expect(cluster.run(ticks: 400) { host.log.texts.contains { $0.hasPrefix(path) } })
+        #expect(try LogDirectory.id(at: second.path, files) == second.directoryID)
+    }
+
     @Test func `each group has its log in its own directory, also after a loss of power`() throws {
         let cluster = try started()
         for number in 0..<5 {

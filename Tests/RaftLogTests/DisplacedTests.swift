@@ -100,6 +100,45 @@ import Testing
         #expect(try entriesAfterCrash(harness) == 2)
     }
 
+    @Test(arguments: ["removed", "changed", "emptied", "of another directory"])
+    func `a lost identity is written again at the second look`(how: String) throws {
+        let harness = try started()
+        let path = "\(Harness.root)/\(DataDirectory.name)"
+        let before = try DataDirectory.read(Harness.root, harness.files)
+        for _ in 0..<2 { #expect(harness.directory.restoreIdentity() == nil) }
+        switch how {
+        case "removed": try harness.files.remove(path)
+        case "changed": try harness.files.open(path, .create).write([0x21], at: 50)
+        case "emptied": try harness.files.open(path, .create).truncate(to: 0)
+        default:
+            let other = DataDirectory(id: DirectoryID(UniqueID(high: 7, low: 7)), cluster: nil)
+            try other.write(Harness.root, harness.files)
+        }
+        #expect(harness.directory.restoreIdentity() == nil)
+        #expect(harness.directory.restoreIdentity() == path)
+        #expect(harness.directory.restoreIdentity() == nil)
+        #expect(try entriesAfterCrash(harness) == 2)
+        #expect(try DataDirectory.read(Harness.root, harness.files) == before)
+    }
+
+    @Test(arguments: ["emptied", "replaced"])
+    func `no identity is written to a directory that was given up`(how: String) throws {
+        let harness = try started()
+        let path = "\(Harness.root)/\(DataDirectory.name)"
+        try harness.files.remove(path)
+        #expect(harness.directory.restoreIdentity() == nil)
+        if how == "emptied" {
+            try harness.files.rename("\(Harness.root)/wal", to: "/moved")
+        } else {
+            try harness.files.rename(Harness.root, to: "/moved")
+            for name in ["", "/wal", "/partitions"] {
+                try harness.files.makeDirectory(Harness.root + name)
+            }
+        }
+        for _ in 0..<2 { #expect(harness.directory.restoreIdentity() == nil) }
+        #expect(try harness.files.kind(of: path) == nil)
+    }
+
     @Test func `the writer ends when its directory is moved away`() throws {
         let harness = try started()
         try harness.files.rename(Harness.root, to: "/moved")

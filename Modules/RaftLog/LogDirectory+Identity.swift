@@ -1,0 +1,59 @@
+import Disk
+import Model
+import Synchronization
+
+// The file `directory_id` is read only by a start, and without it the whole directory is of no use.
+// A running daemon still knows what the file has said.
+extension LogDirectory {
+    /// Says which cluster the directory belongs to, once that is known; blocks.
+    public func adopt(_ cluster: ClusterID) throws(RaftLogError) {
+        try wasIdentityLost.withLock { _ throws(RaftLogError) in
+            let known = try DataDirectory.read(path, writer.files)
+            if let known = known?.cluster, known != cluster {
+                throw .foreignCluster(found: known, expected: cluster)
+            }
+            let identity = DataDirectory(id: directoryID, cluster: cluster)
+            try reading { () throws(DiskError) in try identity.write(path, writer.files) }
+            adopted.withLock { $0 = cluster }
+        }
+        writer.step { writer in
+            writer.withSegments { writer.segments.cluster = cluster }
+        }
+    }
+
+    /// Writes `directory_id` again if two calls in a row find it missing or damaged; blocks.
+    ///
+    /// To be called every few seconds. Somebody who empties the directory removes the file, too,
+    /// and it must not come back: the second call then finds the log gone as well.
+    ///
+    /// - Returns: the file's path if it was written.
+    public func restoreIdentity() -> String? {
+        wasIdentityLost.withLock { wasLost in
+            let identity = DataDirectory(id: directoryID, cluster: adopted.withLock { $0 })
+            let isLost = isInPlace && !holds(identity)
+            defer { wasLost = isLost }
+            guard isLost, wasLost, (try? identity.write(path, writer.files)) != nil else {
+                return nil
+            }
+            return "\(path)/\(DataDirectory.name)"
+        }
+    }
+
+    /// Whether the path still leads to this directory, and the log's folders are in it.
+    private var isInPlace: Bool {
+        !lock.isDisplaced && writer.queue.withLock { $0.failure == nil }
+            && ["wal", "partitions"].allSatisfy {
+                (try? writer.files.kind(of: "\(path)/\($0)")) == .directory
+            }
+    }
+
+    private func holds(_ identity: DataDirectory) -> Bool {
+        do {
+            return try DataDirectory.read(path, writer.files) == identity
+        } catch {
+            // Without a free descriptor nothing is known of the file.
+            if case .disk(let failure) = error { return failure.isShortage }
+            return false
+        }
+    }
+}
