@@ -81,6 +81,12 @@ struct GroupState: Sendable {
             return "It has fallen behind the start of \(topic): "
                 + "\(Words.count(Int(count), "record")) went before it has read them."
         }
+        // The ends are asked for after the positions, so a group that only reads fast is not ahead.
+        let ahead = positions.filter { $0.value > ends[$0.key] ?? .max && listed.kind != .share }
+        if let topic = ahead.keys.map(\.topic).min() {
+            return "It is beyond the end of \(topic), and may skip records. "
+                + "martlet cluster doctor says what to do."
+        }
         return endangered.map(\.topic).min().map {
             "Retention will soon delete records of \($0) that it has not read."
         }

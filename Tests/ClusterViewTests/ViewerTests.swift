@@ -49,6 +49,19 @@ import Testing
         #expect(TopicSetting(configs("delete", "60000", "-1")[1]).meaning?.isEmpty == false)
     }
 
+    @Test func `a group beyond the end is warned of, although it has no lag`() {
+        var state = GroupState(
+            listed: ListedGroup(name: "g", state: "Empty", protocolType: "", coordinator: 1)
+        )
+        (state.positions, state.starts, state.ends) = ([name: 100], [name: 0], [name: 100])
+        #expect(state.summary.warning == nil)
+        state.ends = [name: 5]
+        #expect(state.summary.lag == 0)
+        #expect(state.summary.warning?.hasPrefix("It is beyond the end of t,") == true)
+        state.ends = [:]
+        #expect(state.summary.warning == nil)
+    }
+
     @Test func `a group behind the start of the log is warned of`() {
         var state = GroupState(
             listed: ListedGroup(name: "g", state: "Empty", protocolType: "", coordinator: 1)

@@ -14,7 +14,7 @@ public struct GroupSummary: Encodable, Equatable, Sendable {
     public var topics: [String] = []
     /// How many records it has still to read; nil also while one of its partitions has no leader.
     public var lag: Int64?
-    /// A sentence if retention has deleted records that it has not read, or is about to.
+    /// A sentence if it misses records: retention deletes unread ones, or it is beyond an end.
     public var warning: String?
 }
 

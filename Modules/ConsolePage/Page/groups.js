@@ -20,7 +20,7 @@ export class GroupsView extends View {
     const rows = groups.rows.map((group) => [
       group.name,
       [h("a", { href: link("group", { name: group.name }) }, h("bdi", group.name || "(no name)")),
-        group.warning && tag("falls behind retention", "warn")],
+        group.warning && tag("may miss records", "warn")],
       h("div.beside", meter(group.lag / most, group.warning && "warn"), number(group.lag)),
       [state(group), h("span.muted", ` ${group.kind}`)],
       number(group.members),

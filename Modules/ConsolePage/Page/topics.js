@@ -111,7 +111,7 @@ export class TopicView extends View {
       groups.length > 0 && card("Groups that read it", null, h("ul.rows", groups.map((group) =>
         h("li", { key: group.name },
           h("a.name", { href: link("group", { name: group.name }) }, group.name),
-          group.warning && tag("falls behind retention", "warn"),
+          group.warning && tag("may miss records", "warn"),
           h("span.figure", `lag ${number(group.lag)}`))))),
     ];
   }
