@@ -17,6 +17,7 @@ struct AdvisedCommandsTests {
         "  The broker's journal (martlet topic recover^ -- -a), or `martlet cluster doctor^`.",
         "martlet topic recover: 'a' waits: martlet txn abort^ 'b c'",
         "martlet acl allow --context ADMIN USER --read a, then martlet topic list^",
+        "Its lag is 0.\n`martlet cluster doctor^` says why:\nmartlet group list^\n",
         "martlet topic: see `martlet topic --help`",
         "martlet cluster recover-controllers --help, martlet log verify, martlet cert renew",
     ])

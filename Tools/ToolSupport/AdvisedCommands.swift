@@ -23,7 +23,9 @@ public enum AdvisedCommands {
         let options = clusterWords.joined(separator: " ")
         var words = Self.words(of: text)
         for place in words.indices.dropFirst(2) {
-            let (program, verb) = (words[place - 2].drop { "`(".contains($0) }, words[place - 1])
+            // A command may begin a line, and only blanks divide the words.
+            let word = words[place - 2].split(separator: "\n").last ?? ""
+            let (program, verb) = (word.drop { "`(".contains($0) }, words[place - 1])
             guard program == "martlet" else { continue }
             let name = words[place].prefix { $0.isLowercase || $0 == "-" }
             let rest = words[place].dropFirst(name.count)
