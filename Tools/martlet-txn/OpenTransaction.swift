@@ -16,6 +16,14 @@ struct OpenTransaction {
         in partition: PartitionName,
         _ client: ClusterClient
     ) async throws -> [OpenTransaction] {
+        // Else one that does not exist would be waited for like one without a leader.
+        let topic = try await client.describe(topic: partition.topic)
+        guard topic.partitions.contains(where: { $0.id == partition.partition }) else {
+            throw KafkaClientError.unknownPartition(
+                topic: partition.topic,
+                partition: partition.partition
+            )
+        }
         let found = try await look(in: partition, client, isComplete: false)
         guard found.contains(where: { $0.owner == nil }) else { return found }
         // Only all coordinators together can say that none of them knows it.

@@ -175,6 +175,17 @@ extension ClusterTests {
             }
         }
 
+        @Test func `txn does not wait for a partition that does not exist`() async throws {
+            try await run("txn-no-partition") { cluster in
+                for command in ["describe", "abort --yes"] {
+                    let topic = try await cluster.attempt("txn", "\(command) --partition b/0")
+                    #expect(topic.errors.contains("'b' does not exist"), "\(topic.report)")
+                    let number = try await cluster.attempt("txn", "\(command) --partition a/1")
+                    #expect(number.errors.contains("has no partition 1"), "\(number.report)")
+                }
+            }
+        }
+
         @Test func `bench sends all its records without acknowledgements`() async throws {
             try await run("bench-no-acks") { cluster in
                 for size in [1, 65_536] {
