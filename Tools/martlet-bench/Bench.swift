@@ -100,9 +100,16 @@ struct Bench: ToolCommand {
         _ client: ClusterClient
     ) async throws -> [BenchResult] {
         let (names, isNew) = try await findTopic(client)
-        let results: [BenchResult]
+        var results: [BenchResult] = []
+        var lastWords = "martlet bench: interrupted"
+        if clean, isNew {
+            // The next run finds the topic, and so does not delete it either.
+            lastWords += ", so its topic stays: martlet topic delete \(ShellWord.topic(topic))"
+        }
         do {
-            results = try await measure(title, options, in: names, client)
+            try await saying(whenInterrupted: AdvisedCommands.naming(in: lastWords)) {
+                results = try await measure(title, options, in: names, client)
+            }
         } catch {
             if clean, isNew { _ = try? await client.delete(topics: [topic]) }
             throw error

@@ -216,6 +216,26 @@ extension ClusterTests {
             }
         }
 
+        @Test func `an interrupted bench --clean says that its topic stays`() async throws {
+            try await run("bench-interrupted") { cluster in
+                let line = """
+                    "$1" bench --clean --topic b --rate 10 --duration 600 --bootstrap "$2" &
+                    bench=$!
+                    until "$1" consume b --exit --bootstrap "$2" 2> /dev/null | grep -qa ''; do
+                        sleep 0.1
+                    done
+                    kill $bench; wait $bench
+                    """
+                let ended = try await runCommand(
+                    "sh",
+                    ["-c", line, "sh", try Places.product("martlet"), cluster.bootstrap],
+                    in: cluster.directory
+                )
+                let advice = "martlet topic delete \(cluster.choice) b"
+                #expect(ended.errors.contains(advice), "\(ended.report)")
+            }
+        }
+
         @Test func `a bench that is killed leaves no file`() async throws {
             let folder = try Places.makeDirectory("bench-disk")
             defer { Places.remove(folder) }
