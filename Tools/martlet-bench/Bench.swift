@@ -25,7 +25,7 @@ struct Bench: ToolCommand {
     @Option(help: "What to measure: produce, consume or both.")
     var mode: BenchMode = .both
 
-    @Flag(help: "Run three fixed loads, one after the other.")
+    @Flag(help: "Run three fixed loads; --record-size, --batch-size and --in-flight do not count.")
     var suite = false
 
     @Option(help: "The topic; created if absent.")
@@ -42,7 +42,7 @@ struct Bench: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Also measure the disk below this folder, without any cluster.",
+            "First measure the disk below this folder by itself.",
             valueName: "folder"
         )
     )
@@ -241,6 +241,9 @@ struct LoadOptions: ParsableArguments {
         }
         guard (1...100_000).contains(inFlight) else {
             throw ValidationError("--in-flight must be 1 to 100000")
+        }
+        guard !idempotence || acks.value == .all else {
+            throw ValidationError("--idempotence works only with --acks all")
         }
         guard records ?? 1 > 0, rate ?? 1 > 0 else {
             throw ValidationError("--records and --rate must be at least 1")

@@ -193,6 +193,8 @@ extension ClusterTests {
                     let said = try await cluster.succeed("bench", "\(load) --duration 600 --json")
                     #expect(said.contains("\"records\": 300, \"failed\": 0"), "\(said)")
                 }
+                let idle = try await cluster.attempt("bench", "--acks none --idempotence -d 1")
+                #expect(idle.exit == .status(64), "\(idle.report)")
             }
         }
 
