@@ -19,7 +19,7 @@ public struct JournalOptions: ParsableArguments {
     /// Exported journals.
     @Option(
         help: ArgumentHelp(
-            "Read what journalctl -o export has written; - for stdin; may be repeated."
+            "Read all that journalctl -o export has written; - for stdin; may be repeated."
         )
     )
     public var file: [String] = []
@@ -27,7 +27,10 @@ public struct JournalOptions: ParsableArguments {
     /// How far back.
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("How far to look back: -5h, @2026-12-17T10:00.", valueName: "time")
+        help: ArgumentHelp(
+            "How far to look back, except in a --file: -5h, @2026-12-17T10:00.",
+            valueName: "time"
+        )
     )
     public var since = "-1d"
 

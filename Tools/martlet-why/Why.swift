@@ -62,9 +62,18 @@ struct Why: ToolCommand {
         guard !history.moves.isEmpty else {
             // A partition that has kept its leader for long has been explained all the same.
             if isHeldUp { return }
+            let unknown = "nobody is known to have led \(name(subject))"
+            // Files are read whole: --since would not help.
+            if journals.host.isEmpty, journals.directory.isEmpty, !journals.file.isEmpty {
+                throw ToolFailure(
+                    .refused,
+                    "\(unknown) in what was read",
+                    advice: "Export a longer time, or more machines: journalctl -o export"
+                )
+            }
             throw ToolFailure(
                 .refused,
-                "nobody is known to have led \(name(subject)) since \(journals.since)",
+                "\(unknown) since \(journals.since)",
                 advice: "Look further back (--since), or read more journals (--host)."
             )
         }

@@ -93,6 +93,12 @@ extension ClusterTests {
             #expect(result.isSuccess, "\(result.report)")
         }
 
+        @Test func `why does not advise --since for a file, which is read whole`() async throws {
+            let why = try await run("why", "$verb t/0 --file -", input: "")
+            #expect(why.errors.contains("nobody is known"), "\(why.report)")
+            #expect(!why.errors.contains("since"), "\(why.report)")
+        }
+
         @Test func `what a client has chosen does not steer the terminal of why`() async throws {
             let journal = """
                 __REALTIME_TIMESTAMP=1781000000000000
