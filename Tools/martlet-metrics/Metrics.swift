@@ -56,7 +56,7 @@ struct Names: ToolCommand {
     }
 
     func perform() async throws {
-        if output.json {
+        if output.isJSON {
             let names = MetricName.all.map {
                 Name(name: $0.text, kind: $0.prometheusType, help: $0.help)
             }

@@ -57,7 +57,7 @@ struct Why: ToolCommand {
         let subject = try subject()
         journals.warnOfOtherCluster(for: "martlet why")
         let entries = try journals.read(for: "martlet why")
-        let isHeldUp = !output.json && tellOfTransaction(entries, subject)
+        let isHeldUp = !output.isJSON && tellOfTransaction(entries, subject)
         let history = LeaderHistory(of: subject, in: entries)
         guard !history.moves.isEmpty else {
             // A partition that has kept its leader for long has been explained all the same.
@@ -77,7 +77,7 @@ struct Why: ToolCommand {
                 advice: "Look further back (--since), or read more journals (--host)."
             )
         }
-        if output.json { return try Terminal.put(json: moves(history).map(MoveJSON.init)) }
+        if output.isJSON { return try Terminal.put(json: moves(history).map(MoveJSON.init)) }
         tell(history, subject)
     }
 

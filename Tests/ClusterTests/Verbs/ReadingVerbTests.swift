@@ -93,6 +93,11 @@ extension ClusterTests {
             #expect(result.isSuccess, "\(result.report)")
         }
 
+        @Test func `MARTLET_OUTPUT counts for a verb that asks no cluster`() async throws {
+            let names = try await run("metrics", "MARTLET_OUTPUT=json $verb names", input: "")
+            #expect(names.output.hasPrefix("["), "\(names.report)")
+        }
+
         @Test func `why does not advise --since for a file, which is read whole`() async throws {
             let why = try await run("why", "$verb t/0 --file -", input: "")
             #expect(why.errors.contains("nobody is known"), "\(why.report)")
