@@ -170,11 +170,16 @@ struct CanStop: ToolCommand {
             now: Int64(Date.now.timeIntervalSince1970)
         )
         guard !cutOff.isEmpty else { return }
-        print(
-            "no: partitions may find no leader without broker \(id) "
+        throw no(
+            "partitions may find no leader without broker \(id) "
                 + "(peer certificate expired: \(Words.list(cutOff)); see martlet cluster doctor)"
         )
-        throw ExitCode(ToolStatus.refused.rawValue)
+    }
+
+    /// Prints a refusal, and returns the status to end with.
+    private func no(_ reason: String) -> ExitCode {
+        print(AdvisedCommands.naming(in: "no: \(reason)"))
+        return ExitCode(ToolStatus.refused.rawValue)
     }
 
     private func refuse(because risks: [QuorumAtRisk]) throws {
@@ -194,27 +199,24 @@ struct CanStop: ToolCommand {
         }
         let missing = quorum.missing(withoutController: id)
         guard missing.isEmpty else {
-            print(
-                "no: the controllers would lose their quorum with controller \(id) "
+            throw no(
+                "the controllers would lose their quorum with controller \(id) "
                     + "(away: \(Words.list(missing)))"
             )
-            throw ExitCode(ToolStatus.refused.rawValue)
         }
         let behind = quorum.behind(entry, withoutController: id)
         guard behind.isEmpty else {
-            print(
-                "no: the controllers could store no changes without controller \(id) "
+            throw no(
+                "the controllers could store no changes without controller \(id) "
                     + "(away or behind: \(Words.list(behind)); see martlet cluster doctor)"
             )
-            throw ExitCode(ToolStatus.refused.rawValue)
         }
         let cutOff = quorum.cutOff(withoutController: id)
         guard cutOff.isEmpty else {
-            print(
-                "no: the controllers could elect no leader without controller \(id) "
+            throw no(
+                "the controllers could elect no leader without controller \(id) "
                     + "(certificate refused: \(Words.list(cutOff)); see martlet cluster doctor)"
             )
-            throw ExitCode(ToolStatus.refused.rawValue)
         }
         guard known.isActive else { return print("yes: controller \(id) is away already") }
         guard known.isVoter, quorum.controllers.filter(\.isVoter).count <= 2 else {
