@@ -33,6 +33,9 @@ struct Describe: ToolCommand {
         guard !export || names.count == 1 else {
             throw ValidationError("--export takes one group")
         }
+        guard !(export && output.json) else {
+            throw ValidationError("--export has its own format: leave out --json")
+        }
     }
 
     func perform() async throws {

@@ -247,6 +247,8 @@ extension ClusterTests {
             #expect(restored.isSuccess && restored.errors.contains("300 records older than"))
             #expect(try await cluster.succeed("group", "describe at-74 --export") == "paid,0,37\n")
             #expect(try await cluster.succeed("group", "describe at-77 --export") == "paid,0,39\n")
+            let both = try await cluster.attempt("group", "describe at-77 --export --json")
+            #expect(both.exit == .status(64), "\(both.report)")
             let kept = try await cluster.attempt("restore", "\(folder) --as kept --no-retention")
             #expect(kept.isSuccess && !kept.errors.contains("older than"), "\(kept.report)")
             guard kept.isSuccess else { return }
