@@ -29,6 +29,11 @@ public struct TopicChoice: Sendable {
         }
     }
 
+    /// The names and patterns that fit none of the topics that were found; they may be mistyped.
+    public func unused(among found: [String]) -> [String] {
+        topics.filter { pattern in !found.contains { fnmatch(pattern, $0, 0) == 0 } }
+    }
+
     private func isExcepted(_ name: String) -> Bool {
         except.contains { fnmatch($0, name, 0) == 0 }
     }

@@ -76,6 +76,9 @@ final class BackupRun: Sendable {
             )
         }
         guard !topics.isEmpty else { throw ToolFailure(.refused, "no topic fits") }
+        for pattern in choice.unused(among: topics.map(\.name)) {
+            Terminal.say("martlet backup: warning: no topic fits '\(pattern)'")
+        }
         state.withLock { ($0.wanted, $0.choice) = (topics, $0.choice ?? choice) }
         let copies = await client.replicationFactors(of: topics)
         let all = topics.flatMap { topic in
