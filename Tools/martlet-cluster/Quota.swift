@@ -87,6 +87,7 @@ struct Quota: ToolCommand {
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
             guard limit.isEmpty, reset.isEmpty else {
+                if limit.isEmpty { await warnIfNoneIsSet(client) }
                 try await client.alterQuota(
                     user: Self.subject(user),
                     clientID: Self.subject(clientID),
@@ -124,6 +125,20 @@ struct Quota: ToolCommand {
             }
             print(table.text, terminator: "")
         }
+    }
+
+    /// A reset for a mistyped name succeeds, and the quota that was meant goes on limiting.
+    private func warnIfNoneIsSet(_ client: ClusterClient) async {
+        guard let quotas = try? await client.quotas() else { return }
+        let isSet = quotas.contains {
+            $0.user == Self.subject(user) && $0.clientID == Self.subject(clientID)
+                && $0.address == Self.subject(ip)
+        }
+        guard !isSet else { return }
+        Terminal.say(
+            "martlet cluster: warning: no quota is listed for exactly this name. "
+                + "Without options, this command lists them"
+        )
     }
 
     private static func subject(_ name: String?) -> QuotaDescription.Subject? {

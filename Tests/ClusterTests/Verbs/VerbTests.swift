@@ -170,6 +170,13 @@ extension ClusterTests {
                 }
                 let stop = try await run("cluster", "can-stop", "1", "--controller")
                 #expect(stop.output.hasPrefix("yes: with fewer than three"), "\(stop.report)")
+                let unset = try await run(
+                    "cluster",
+                    "quota",
+                    "--user=x",
+                    "--reset=producer_byte_rate"
+                )
+                #expect(unset.report.contains("no quota is listed"), "\(unset.report)")
                 let quotas = try await run("cluster", "quota")
                 #expect(quotas.output.contains("producer_byte_rate=1048576"), "\(quotas.report)")
             }
