@@ -14,6 +14,7 @@ final class TransactionMarkers: TransactionMarkerSender {
         let ending: TransactionEnding
         let isWanted: () -> Bool
         let proveTerm: (@escaping (Bool) -> Void) -> Void
+        let failed: () -> Void
         let completion: () -> Void
         /// The Raft group that had the partition's name while the coordinator was known to lead.
         var group: RaftGroupID?
@@ -25,10 +26,11 @@ final class TransactionMarkers: TransactionMarkerSender {
             _ ending: TransactionEnding,
             _ isWanted: @escaping () -> Bool,
             _ proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
+            _ failed: @escaping () -> Void,
             _ completion: @escaping () -> Void
         ) {
             (self.ending, self.isWanted) = (ending, isWanted)
-            (self.proveTerm, self.completion) = (proveTerm, completion)
+            (self.proveTerm, self.failed, self.completion) = (proveTerm, failed, completion)
         }
     }
 
@@ -71,9 +73,10 @@ final class TransactionMarkers: TransactionMarkerSender {
         _ ending: TransactionEnding,
         isWanted: @escaping () -> Bool,
         proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
+        failed: @escaping () -> Void,
         completion: @escaping () -> Void
     ) {
-        let delivery = Delivery(ending, isWanted, proveTerm, completion)
+        let delivery = Delivery(ending, isWanted, proveTerm, failed, completion)
         delivery.group = broker.metadata.partition(ending.topic, ending.partition)?.group
         attempt(delivery)
     }
@@ -161,6 +164,7 @@ final class TransactionMarkers: TransactionMarkerSender {
         }
         let time = NIODeadline.now() + .nanoseconds(min(pause, Self.pauses.last.nanoseconds))
         failed.append((delivery, time))
+        delivery.failed()
     }
 
     /// Gives a partition up once it is certain that its topic is deleted.

@@ -4,33 +4,6 @@ import Model
 import NIOCore
 import RaftHost
 
-/// Tells partitions how transactions have ended.
-///
-/// - Thread: the event loop of the coordinator.
-protocol TransactionMarkerSender: AnyObject {
-    /// Ends a transaction in one partition, and tries again until that is committed there.
-    ///
-    /// - Parameters:
-    ///   - isWanted: false once the coordinator's term is over: another one ends it then.
-    ///   - proveTerm: asks a majority whether that term still lasts.
-    ///   - completion: called once, perhaps before this returns, when the marker is committed or
-    ///     the topic is deleted for certain; never after `isWanted` has become false.
-    func end(
-        _ ending: TransactionEnding,
-        isWanted: @escaping () -> Bool,
-        proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
-        completion: @escaping () -> Void
-    )
-}
-
-/// What one partition is to be told.
-struct TransactionEnding: Equatable, Sendable {
-    let transactionalID: String
-    let marker: TransactionMarker
-    let topic: String
-    let partition: Int32
-}
-
 /// The transactional ids of one partition of `__transaction_state`.
 ///
 /// Every replica keeps what is stored, fed by committed records. Only a confirmed leader adds what
@@ -100,9 +73,17 @@ final class TransactionsPartition {
         let id: String
         var request: TransactionRequest
         var completions: [(TransactionAnswer) -> Void]
-        let deadline: NIODeadline
+        var deadline: NIODeadline
         /// See `ConnectionTrust`; nil if a broker asks.
         var trustedSince: NIODeadline?
+
+        /// Whether a broker asks for a partition; the questions of other producers wait with it.
+        var isQuestion: Bool {
+            switch request {
+            case .add, .verify: trustedSince == nil
+            case .initialize, .end, .timeOut: false
+            }
+        }
 
         func answer(_ answer: TransactionAnswer) {
             for completion in completions { completion(answer) }
@@ -211,15 +192,12 @@ extension TransactionsPartition {
         trustedSince: NIODeadline? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
-        var deadline = surroundings.clock().uptime + settings.waitMax
-        // A broker asks for many producers in one call, and all wait for the slowest answer. So its
-        // questions do not wait for markers that are stuck.
-        switch request {
-        case .add, .verify: if trustedSince == nil, let due = markersDue[id] { deadline = due }
-        case .initialize, .end, .timeOut: break
-        }
+        let deadline = surroundings.clock().uptime + settings.waitMax
         var job = Job(id: id, request: request, completions: [completion], deadline: deadline)
         job.trustedSince = trustedSince
+        // A broker asks for many producers in one call, and all wait for the slowest answer. So its
+        // questions do not wait for markers that are stuck.
+        if job.isQuestion, let due = markersDue[id] { job.deadline = due }
         take(job)
     }
 
@@ -415,6 +393,9 @@ extension TransactionsPartition {
                         guard let log else { return answer(false) }
                         log.readBarrier(answer)
                     },
+                    failed: { [weak self] in
+                        if self?.phase == .active(term) { self?.markerFailed(id) }
+                    },
                     completion: { [weak self] in
                         guard let self, self.phase == .active(term) else { return }
                         self.markerCommitted(id, topic, number)
@@ -423,6 +404,13 @@ extension TransactionsPartition {
             }
         }
         complete(id)
+    }
+
+    /// A marker will take long, for instance since its topic is deleted: no question waits for it.
+    private func markerFailed(_ id: String) {
+        guard let due = markersDue[id], due != .distantPast else { return }
+        markersDue[id] = .distantPast
+        endWaits(of: id) { $0.isQuestion }
     }
 
     /// A partition has committed the end of its transaction.
@@ -465,14 +453,16 @@ extension TransactionsPartition {
     }
 
     private func endWaits(at now: NIODeadline) {
-        for id in parked.keys.sortedByBytes() {
-            let ended = parked[id]?.filter { $0.deadline <= now } ?? []
-            guard !ended.isEmpty else { continue }
-            parked[id]?.removeAll { $0.deadline <= now }
-            if parked[id]?.isEmpty == true { parked[id] = nil }
-            parkedCount -= ended.count
-            for job in ended { job.refuse(.concurrentTransactions) }
-        }
+        for id in parked.keys.sortedByBytes() { endWaits(of: id) { $0.deadline <= now } }
+    }
+
+    private func endWaits(of id: String, where isOver: (Job) -> Bool) {
+        let ended = parked[id]?.filter(isOver) ?? []
+        guard !ended.isEmpty else { return }
+        parked[id]?.removeAll(where: isOver)
+        if parked[id]?.isEmpty == true { parked[id] = nil }
+        parkedCount -= ended.count
+        for job in ended { job.refuse(.concurrentTransactions) }
     }
 
     private func abortOverdue(at now: NIODeadline) {

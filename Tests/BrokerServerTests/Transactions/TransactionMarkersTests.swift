@@ -44,6 +44,7 @@ import Testing
         let others = Brokers()
         let manual: ManualBroker
         private(set) var told: [Int32] = []
+        private(set) var failures = 0
         var isWanted = true
         var hasMajority = true
 
@@ -88,6 +89,8 @@ import Testing
                 self.isWanted
             } proveTerm: {
                 $0(self.hasMajority)
+            } failed: {
+                self.failures += 1
             } completion: {
                 self.told.append(Int32(producer))
             }
@@ -111,6 +114,14 @@ import Testing
         #expect(stage.others.calls.count == 1)
         stage.manual.loop.advanceTime(by: .milliseconds(1))
         #expect(stage.others.calls.last?.markers.count == 1)
+    }
+
+    @Test func `the coordinator hears at once that a marker has no topic`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        stage.end("gone")
+        stage.manual.settle()
+        #expect(stage.failures == 1 && stage.told.isEmpty)
     }
 
     @Test func `one call after the other goes to a broker, with all that waits`() throws {

@@ -64,6 +64,7 @@ final class FakeMarkers: TransactionMarkerSender {
     struct Sent {
         let ending: TransactionEnding
         let isWanted: () -> Bool
+        let failed: () -> Void
         let completion: () -> Void
     }
 
@@ -73,9 +74,12 @@ final class FakeMarkers: TransactionMarkerSender {
         _ ending: TransactionEnding,
         isWanted: @escaping () -> Bool,
         proveTerm: @escaping (@escaping (Bool) -> Void) -> Void,
+        failed: @escaping () -> Void,
         completion: @escaping () -> Void
     ) {
-        sent.append(Sent(ending: ending, isWanted: isWanted, completion: completion))
+        sent.append(
+            Sent(ending: ending, isWanted: isWanted, failed: failed, completion: completion)
+        )
     }
 
     /// Has the partition commit the oldest end that it was sent.

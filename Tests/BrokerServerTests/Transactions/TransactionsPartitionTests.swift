@@ -179,6 +179,19 @@ import Testing
         #expect(driver.perform(add).value == nil)
     }
 
+    @Test func `a partition's question does not wait for a marker that has failed`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        _ = driver.end(driver.begin())
+        let next = ProducerIdentity(id: 100, epoch: 1)
+        let add = TransactionRequest.add(next, ["t": [0]], clientVersion: 2)
+        let (question, client) = (driver.perform(add), driver.initialize())
+        #expect(question.value == nil)
+        driver.markers.sent.first?.failed()
+        #expect(question.value?.error == .concurrentTransactions && client.value == nil)
+        #expect(driver.perform(add).value?.error == .concurrentTransactions)
+    }
+
     @Test func `a client that takes an id over gets it when the old transaction is aborted`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
