@@ -284,6 +284,10 @@ extension TransactionsPartition {
 
     /// Lets a request wait for the end of a change.
     private func park(_ job: Job) {
+        // Else a client with a long queue for its own id would hold up a broker's whole call.
+        if job.isQuestion, parked[job.id]?.contains(where: { $0.trustedSince != nil }) == true {
+            return job.refuse(.concurrentTransactions)
+        }
         if let last = parked[job.id]?.last, last.trustedSince == job.trustedSince,
             let both = last.request.joined(with: job.request)
         {

@@ -192,6 +192,17 @@ import Testing
         #expect(driver.perform(add).value?.error == .concurrentTransactions)
     }
 
+    @Test func `a partition's question does not wait behind the requests of clients`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        _ = driver.end(driver.begin())
+        let again = TransactionRequest.initialize(timeoutMilliseconds: 60_000, expected: nil)
+        driver.table.perform(again, of: "x", trustedSince: .uptimeNanoseconds(1)) { _ in }
+        let next = ProducerIdentity(id: 100, epoch: 1)
+        let question = driver.perform(.add(next, ["t": [0]], clientVersion: 2))
+        #expect(question.value?.error == .concurrentTransactions)
+    }
+
     @Test func `a client that takes an id over gets it when the old transaction is aborted`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
