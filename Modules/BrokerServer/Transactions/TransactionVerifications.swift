@@ -41,7 +41,11 @@ final class TransactionVerifications: TransactionVerifier {
         guard TransactionRules.isValid(id: transactionalID) else {
             return completion(.invalidRequest)
         }
-        broker.shard.transactionWatch.note(transactionalID, of: producerID)
+        let answer = { [weak shard = broker.shard] (error: KafkaError) in
+            // Any client can name any producer: only the coordinator knows whose it is.
+            if error == .none { shard?.transactionWatch.note(transactionalID, of: producerID) }
+            completion(Self.produceError(error))
+        }
         let question = VerifiedPartition(
             transactionalID: transactionalID,
             producerID: producerID,
@@ -56,12 +60,12 @@ final class TransactionVerifications: TransactionVerifier {
             return completion(.coordinatorNotAvailable)
         }
         guard leader != broker.options.brokerID else {
-            return broker.verify(question) { completion(Self.produceError($0)) }
+            return broker.verify(question, completion: answer)
         }
         calls.ask(question, of: leader, leading: group, through: broker.leaders.relays(of: group)) {
             code in
             let error = code.map { KafkaError(code: $0) }
-            completion(Self.produceError(error ?? .coordinatorNotAvailable))
+            answer(error ?? .coordinatorNotAvailable)
         }
     }
 
