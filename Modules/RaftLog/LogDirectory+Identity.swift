@@ -2,7 +2,7 @@ import Disk
 import Model
 import Synchronization
 
-// The file `directory_id` is read only by a start, and without it the whole directory is of no use.
+// A start cannot use a directory that has lost its file `directory_id`.
 // A running daemon still knows what the file has said.
 extension LogDirectory {
     /// Says which cluster the directory belongs to, once that is known; blocks.
@@ -24,7 +24,7 @@ extension LogDirectory {
     /// Writes `directory_id` again if two calls in a row find it missing or damaged; blocks.
     ///
     /// To be called every few seconds. Somebody who empties the directory removes the file, too,
-    /// and it must not come back: the second call then finds the log gone as well.
+    /// and it must not come back: the second call then finds a part of the log gone as well.
     ///
     /// - Returns: the file's path if it was written.
     public func restoreIdentity() -> String? {
@@ -39,12 +39,15 @@ extension LogDirectory {
         }
     }
 
-    /// Whether the path still leads to this directory, and the log's folders are in it.
+    /// Whether the path still leads to this directory, with the log's folders and a checkpoint.
+    ///
+    /// `rm -r *` takes the checkpoints before `directory_id`, and may need minutes for the folders.
     private var isInPlace: Bool {
         !lock.isDisplaced && writer.queue.withLock { $0.failure == nil }
             && ["wal", "partitions"].allSatisfy {
                 (try? writer.files.kind(of: "\(path)/\($0)")) == .directory
             }
+            && Checkpoint.names.contains { (try? writer.files.kind(of: "\(path)/\($0)")) == .file }
     }
 
     private func holds(_ identity: DataDirectory) -> Bool {

@@ -139,6 +139,14 @@ import Testing
         #expect(try harness.files.kind(of: path) == nil)
     }
 
+    @Test func `no identity is written while the folders are still being removed`() throws {
+        let harness = try started()
+        for name in Checkpoint.names + [DataDirectory.name] {
+            try? harness.files.remove("\(Harness.root)/\(name)")
+        }
+        for _ in 0..<3 { #expect(harness.directory.restoreIdentity() == nil) }
+    }
+
     @Test func `the writer ends when its directory is moved away`() throws {
         let harness = try started()
         try harness.files.rename(Harness.root, to: "/moved")
