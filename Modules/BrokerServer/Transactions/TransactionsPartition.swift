@@ -410,7 +410,7 @@ extension TransactionsPartition {
         complete(id)
     }
 
-    /// A marker will take long, for instance since its topic is deleted: no question waits for it.
+    /// A marker may take long, for instance since its topic is deleted: no question waits for it.
     private func markerFailed(_ id: String) {
         guard let due = markersDue[id], due != .distantPast else { return }
         markersDue[id] = .distantPast
