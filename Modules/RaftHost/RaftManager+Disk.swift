@@ -96,9 +96,7 @@ extension RaftManager {
             if isDue { storage.disk.dueLooks += 1 }
             let isIdentityDue = isDue && storage.disk.dueLooks % Self.looksPerIdentity == 0
             executor.run { [logger] in
-                if isIdentityDue, let path = log.restoreIdentity() {
-                    StorageLogLines.identityRestored(path, logger)
-                }
+                if isIdentityDue { Self.restoreIdentity(of: log, logger) }
                 if isDue {
                     if hasRoom { reserve.refill(keeping: limits.lowPercent) }
                     log.tryAgain()
@@ -106,6 +104,16 @@ extension RaftManager {
                 let look = DiskLook(log, reserve)
                 common.tellDiskWatchers { $0.take(look, of: $0.storages[number]) }
             }
+        }
+    }
+
+    /// Blocks.
+    private static func restoreIdentity(of log: LogDirectory, _ logger: Logger) {
+        do {
+            guard let path = try log.restoreIdentity() else { return }
+            StorageLogLines.identityRestored(path, logger)
+        } catch {
+            StorageLogLines.identityNotRestored(in: log.path, error, logger)
         }
     }
 

@@ -19,6 +19,15 @@ public enum StorageLogLines {
         )
     }
 
+    static func identityNotRestored(in path: String, _ error: RaftLogError, _ logger: Logger) {
+        logger.error(
+            """
+            \(path)/directory_id is missing or damaged, and cannot be written again: \(error). \
+            Do not stop this daemon before it has written the file: a start needs it
+            """
+        )
+    }
+
     /// Names the inodes if they are scarcer than the bytes: `df` alone would show room.
     static func freeShare(of room: DiskRoom) -> String {
         let bytes = DiskRoom(bytesFree: room.bytesFree, bytesTotal: room.bytesTotal)

@@ -7,7 +7,7 @@ import Synchronization
 extension LogDirectory {
     /// Says which cluster the directory belongs to, once that is known; blocks.
     public func adopt(_ cluster: ClusterID) throws(RaftLogError) {
-        try wasIdentityLost.withLock { _ throws(RaftLogError) in
+        try looksWithoutIdentity.withLock { _ throws(RaftLogError) in
             let known = try DataDirectory.read(path, writer.files)
             if let known = known?.cluster, known != cluster {
                 throw .foreignCluster(found: known, expected: cluster)
@@ -27,14 +27,19 @@ extension LogDirectory {
     /// and it must not come back: the second call then finds a part of the log gone as well.
     ///
     /// - Returns: the file's path if it was written.
-    public func restoreIdentity() -> String? {
-        wasIdentityLost.withLock { wasLost in
+    /// - Throws: why the first try has failed; later calls try again in silence.
+    public func restoreIdentity() throws(RaftLogError) -> String? {
+        try looksWithoutIdentity.withLock { looks throws(RaftLogError) in
             let identity = DataDirectory(id: directoryID, cluster: adopted.withLock { $0 })
-            let isLost = isInPlace && !holds(identity)
-            defer { wasLost = isLost }
-            guard isLost, wasLost, (try? identity.write(path, writer.files)) != nil else {
+            looks = isInPlace && !holds(identity) ? looks + 1 : 0
+            guard looks >= 2 else { return nil }
+            do throws(DiskError) {
+                try identity.write(path, writer.files)
+            } catch {
+                if looks == 2 { throw .disk(error) }
                 return nil
             }
+            looks = 0
             return "\(path)/\(DataDirectory.name)"
         }
     }

@@ -18,8 +18,8 @@ public final class LogDirectory: Sendable {
     public let cluster: ClusterID?
     /// The cluster that it belongs to now.
     let adopted: Mutex<ClusterID?>
-    /// Whether the last look has missed a whole `directory_id`; held while that file is written.
-    let wasIdentityLost = Mutex(false)
+    /// How many looks in a row have missed a whole `directory_id`; held while that is written.
+    let looksWithoutIdentity = Mutex(0)
     /// What was wrong with the write-ahead log at the start; nil when it was sound.
     ///
     /// The groups that it has cost something say so themselves.

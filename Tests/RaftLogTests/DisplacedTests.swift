@@ -105,7 +105,7 @@ import Testing
         let harness = try started()
         let path = "\(Harness.root)/\(DataDirectory.name)"
         let before = try DataDirectory.read(Harness.root, harness.files)
-        for _ in 0..<2 { #expect(harness.directory.restoreIdentity() == nil) }
+        for _ in 0..<2 { #expect(try harness.directory.restoreIdentity() == nil) }
         switch how {
         case "removed": try harness.files.remove(path)
         case "changed": try harness.files.open(path, .create).write([0x21], at: 50)
@@ -114,11 +114,23 @@ import Testing
             let other = DataDirectory(id: DirectoryID(UniqueID(high: 7, low: 7)), cluster: nil)
             try other.write(Harness.root, harness.files)
         }
-        #expect(harness.directory.restoreIdentity() == nil)
-        #expect(harness.directory.restoreIdentity() == path)
-        #expect(harness.directory.restoreIdentity() == nil)
+        #expect(try harness.directory.restoreIdentity() == nil)
+        #expect(try harness.directory.restoreIdentity() == path)
+        #expect(try harness.directory.restoreIdentity() == nil)
         #expect(try entriesAfterCrash(harness) == 2)
         #expect(try DataDirectory.read(Harness.root, harness.files) == before)
+    }
+
+    @Test func `an identity that finds no room is reported once, and written later`() throws {
+        let harness = try started()
+        let path = "\(Harness.root)/\(DataDirectory.name)"
+        try harness.files.remove(path)
+        harness.files.setCapacity(0)
+        #expect(try harness.directory.restoreIdentity() == nil)
+        #expect(throws: RaftLogError.self) { try harness.directory.restoreIdentity() }
+        #expect(try harness.directory.restoreIdentity() == nil)
+        harness.files.setCapacity(nil)
+        #expect(try harness.directory.restoreIdentity() == path)
     }
 
     @Test(arguments: ["emptied", "replaced"])
@@ -126,7 +138,7 @@ import Testing
         let harness = try started()
         let path = "\(Harness.root)/\(DataDirectory.name)"
         try harness.files.remove(path)
-        #expect(harness.directory.restoreIdentity() == nil)
+        #expect(try harness.directory.restoreIdentity() == nil)
         if how == "emptied" {
             try harness.files.rename("\(Harness.root)/wal", to: "/moved")
         } else {
@@ -135,7 +147,7 @@ import Testing
                 try harness.files.makeDirectory(Harness.root + name)
             }
         }
-        for _ in 0..<2 { #expect(harness.directory.restoreIdentity() == nil) }
+        for _ in 0..<2 { #expect(try harness.directory.restoreIdentity() == nil) }
         #expect(try harness.files.kind(of: path) == nil)
     }
 
@@ -144,7 +156,7 @@ import Testing
         for name in Checkpoint.names + [DataDirectory.name] {
             try? harness.files.remove("\(Harness.root)/\(name)")
         }
-        for _ in 0..<3 { #expect(harness.directory.restoreIdentity() == nil) }
+        for _ in 0..<3 { #expect(try harness.directory.restoreIdentity() == nil) }
     }
 
     @Test func `the writer ends when its directory is moved away`() throws {
