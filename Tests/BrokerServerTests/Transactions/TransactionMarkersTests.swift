@@ -124,23 +124,6 @@ import Testing
         #expect(stage.failures == 1 && stage.told.isEmpty)
     }
 
-    @Test func `a producer gets no name that its coordinator has not confirmed`() throws {
-        let stage = try Stage()
-        defer { stage.manual.close() }
-        let broker = stage.manual.broker
-        broker.shard.transactionWatch.note("payments", of: 7)
-        broker.verifications.verify(
-            "forged",
-            producerID: 7,
-            epoch: 0,
-            topic: "far",
-            partition: 0,
-            addsPartition: true
-        ) { #expect($0 != KafkaError.none) }
-        stage.manual.settle()
-        #expect(broker.shard.transactionWatch.transactionalID(of: 7) == "payments")
-    }
-
     @Test func `one call after the other goes to a broker, with all that waits`() throws {
         let stage = try Stage()
         stage.end(producer: 1)

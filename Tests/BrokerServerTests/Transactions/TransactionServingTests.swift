@@ -145,6 +145,36 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a producer gets only the name that its coordinator confirms`() async throws {
+        let (broker, client) = try await start()
+        let producer = try await initialize(client)
+        #expect(try await add(client, producer) == [0, 0])
+        let (id, epoch) = (producer.producerId, producer.producerEpoch)
+        for name in ["payments", "forged"] {
+            let (answers, answer) = AsyncStream.makeStream(of: KafkaError.self)
+            try await broker.reference.run { broker in
+                broker.verifications.verify(
+                    name,
+                    producerID: id,
+                    epoch: epoch,
+                    topic: "t",
+                    partition: 0,
+                    addsPartition: false
+                ) {
+                    answer.yield($0)
+                    answer.finish()
+                }
+            }
+            for await error in answers { #expect((error == .none) == (name == "payments")) }
+            let known = try await broker.reference.run {
+                $0.shard.transactionWatch.transactionalID(of: id)
+            }
+            #expect(known == "payments")
+        }
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test func `of ids that Unicode takes for equal only one is used`() async throws {
         let (broker, client) = try await start()
         for (id, error) in [("\u{212A}", 42), ("K", 0), ("\u{E9}", 0), ("e\u{301}", 42)] {
