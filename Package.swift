@@ -297,7 +297,7 @@ let verbs: [Target] = [
         "cluster",
         [
             "KafkaClient", "BrokerServer", "Controller", "Disk", "JournalHistory", "Metadata",
-            "Model", "Settings", "ClusterView",
+            "Model", "Settings", "ClusterView", nioCore,
         ]
     ),
     verb("top", ["ClusterView", "KafkaClient"]),

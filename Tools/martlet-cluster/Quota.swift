@@ -1,6 +1,7 @@
 import ArgumentParser
 import KafkaClient
 import Metadata
+import NIOCore
 import ToolSupport
 
 struct Quota: ToolCommand {
@@ -130,14 +131,16 @@ struct Quota: ToolCommand {
     /// A reset for a mistyped name succeeds, and the quota that was meant goes on limiting.
     private func warnIfNoneIsSet(_ client: ClusterClient) async {
         guard let quotas = try? await client.quotas() else { return }
-        let isSet = quotas.contains {
+        // Brokers list an address in its usual form: ::1 for 0:0::1.
+        let address = ip.map { (try? SocketAddress(ipAddress: $0, port: 0))?.ipAddress ?? $0 }
+        let quota = quotas.first {
             $0.user == Self.subject(user) && $0.clientID == Self.subject(clientID)
-                && $0.address == Self.subject(ip)
+                && $0.address == Self.subject(address)
         }
-        guard !isSet else { return }
+        guard let missing = reset.first(where: { quota?.limits[$0] == nil }) else { return }
         Terminal.say(
-            "martlet cluster: warning: no quota is listed for exactly this name. "
-                + "Without options, this command lists them"
+            "martlet cluster: warning: no \(quota == nil ? "quota" : missing) is listed for "
+                + "exactly this name. Without options, this command lists the quotas"
         )
     }
 

@@ -179,6 +179,13 @@ extension ClusterTests {
                 #expect(unset.report.contains("no quota is listed"), "\(unset.report)")
                 let quotas = try await run("cluster", "quota")
                 #expect(quotas.output.contains("producer_byte_rate=1048576"), "\(quotas.report)")
+                let wrong = "--reset=consumer_byte_rate"
+                let other = try await run("cluster", "quota", "--client-id=*", wrong)
+                #expect(other.errors.contains("no consumer_byte_rate is"), "\(other.report)")
+                let (ip, rate) = ("--ip=2001:0DB8::1", "connection_creation_rate")
+                try await change("quota", ip, "--limit=\(rate)=100")
+                let spelled = try await run("cluster", "quota", ip, "--reset=\(rate)")
+                #expect(spelled.isSuccess && spelled.errors.isEmpty, "\(spelled.report)")
             }
         }
 
