@@ -202,7 +202,7 @@ struct LoadOptions: ParsableArguments {
     @Option(name: .shortAndLong, help: "How long each measurement takes, in seconds.")
     var duration: Double = 10
 
-    @Option(help: "Stop after so many records, even if time is left.")
+    @Option(help: "Write at most so many records, even if time is left.")
     var records: Int?
 
     @Option(help: ArgumentHelp("The size of a record's value.", valueName: "bytes"))
@@ -214,7 +214,7 @@ struct LoadOptions: ParsableArguments {
     @Option(help: "Batches that are sent and not yet answered, in all.")
     var inFlight = 16
 
-    @Option(help: "Records per second at most; no limit if not given.")
+    @Option(help: "Records written per second at most; no limit if not given.")
     var rate: Int?
 
     @Option(help: "When a record counts as written: all, leader or none.")
