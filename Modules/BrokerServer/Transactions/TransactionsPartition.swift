@@ -288,15 +288,17 @@ extension TransactionsPartition {
         if job.isQuestion, parked[job.id]?.contains(where: { $0.trustedSince != nil }) == true {
             return job.refuse(.concurrentTransactions)
         }
-        if let last = parked[job.id]?.last, last.trustedSince == job.trustedSince,
-            let both = last.request.joined(with: job.request)
-        {
-            let place = (parked[job.id]?.count ?? 1) - 1
+        let waiting = parked[job.id]?.count ?? 0
+        // Questions have no order. Else each one between others would cost a record of its own.
+        let mayPass = job.isQuestion && parked[job.id]?.allSatisfy(\.isQuestion) == true
+        for place in (0..<waiting).suffix(mayPass ? waiting : 1) {
+            guard let other = parked[job.id]?[place], other.trustedSince == job.trustedSince,
+                let both = other.request.joined(with: job.request)
+            else { continue }
             parked[job.id]?[place].request = both
             parked[job.id]?[place].completions += job.completions
             return
         }
-        let waiting = parked[job.id]?.count ?? 0
         guard surroundings.clock().uptime < job.deadline, waiting < Self.parkedPerIDMax,
             parkedCount < settings.parkedRequestsMax
         else { return job.refuse(.concurrentTransactions) }

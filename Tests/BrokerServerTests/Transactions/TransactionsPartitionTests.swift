@@ -203,6 +203,28 @@ import Testing
         #expect(question.value?.error == .concurrentTransactions)
     }
 
+    @Test func `questions share a record although others stand between them`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let producer = driver.begin()
+        let stranger = ProducerIdentity(id: producer.id + 1, epoch: 0)
+        driver.log.commitsAtOnce = false
+        var answers: [(own: Answer<TransactionAnswer>, other: Answer<TransactionAnswer>)] = []
+        for partition: Int32 in 2..<10 {
+            let own = driver.perform(.add(producer, ["t": [partition]], clientVersion: 2))
+            let other = driver.perform(.add(stranger, ["u": [partition]], clientVersion: 2))
+            answers.append((own, other))
+        }
+        // One record for the first question, and one for all that have waited.
+        driver.log.commit()
+        driver.log.commit()
+        #expect(driver.log.waitingCount == 0)
+        #expect(answers.allSatisfy { $0.own.value?.error == KafkaError.none })
+        #expect(answers.allSatisfy { $0.other.value?.error == .invalidProducerIDMapping })
+        #expect(driver.table.store["x"]?.partitions.count == 1)
+        #expect(driver.table.store["x"]?.partitions["t"]?.count == 10)
+    }
+
     @Test func `a client that takes an id over gets it when the old transaction is aborted`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
