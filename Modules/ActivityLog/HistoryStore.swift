@@ -9,6 +9,7 @@ import Synchronization
 /// - Thread: any.
 public final class HistoryStore: Sendable {
     private let directory: String
+    private let identityFile: String?
     private let files: any FileStore
     private let executor: any DiskExecutor
     private let history: MetricHistory
@@ -30,9 +31,12 @@ public final class HistoryStore: Sendable {
     ///
     /// - Parameters:
     ///   - directory: made if it is missing.
+    ///   - identityFile: nothing is written while this file is missing: a data directory that was
+    ///     emptied has to stay empty, or the next start refuses it.
     ///   - failed: hears when writing begins to fail.
     public init(
         directory: String,
+        identityFile: String? = nil,
         files: any FileStore,
         executor: any DiskExecutor,
         history: MetricHistory,
@@ -41,6 +45,7 @@ public final class HistoryStore: Sendable {
     ) {
         (self.directory, self.files, self.executor) = (directory, files, executor)
         (self.history, self.events, self.failed) = (history, events, failed)
+        self.identityFile = identityFile
         executor.run { [self] in
             var lines: [[UInt8]] = []
             eventsFile.read(files) { lines.append($0) }
@@ -73,7 +78,16 @@ public final class HistoryStore: Sendable {
         limit.cancel()
     }
 
+    private var isEmptied: Bool {
+        guard let identityFile else { return false }
+        // If that cannot be told, the write fails too, and says why.
+        do throws(DiskError) { return try files.kind(of: identityFile) == nil } catch {
+            return false
+        }
+    }
+
     private func write() {
+        guard !isEmptied else { return }
         let lines = events.takeUnsaved()
         let minute = history.takeUnsaved()
         guard !lines.isEmpty || minute != nil else { return }

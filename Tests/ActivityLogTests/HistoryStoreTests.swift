@@ -15,9 +15,10 @@ import Testing
         let failures = Atomic(0)
         let kept = Mutex<HistoryStore?>(nil)
 
-        init(_ files: MemoryFiles) {
+        init(_ files: MemoryFiles, identityFile: String? = nil) {
             let store = HistoryStore(
                 directory: "/history",
+                identityFile: identityFile,
                 files: files,
                 executor: executor,
                 history: history,
@@ -57,6 +58,19 @@ import Testing
         let third = Run(files)
         third.save()
         #expect(third.events.all.map { "\($0.text) \($0.count)" } == ["one 2", "two 1"])
+    }
+
+    @Test func `a data directory that was emptied stays empty`() throws {
+        let run = Run(files, identityFile: "/directory_id")
+        run.events.log(.leaderElected, "one", at: 0)
+        run.save()
+        #expect(try files.kind(of: "/history") == nil)
+        // What has waited is written if the file comes back.
+        _ = try files.open("/directory_id", .create)
+        run.save()
+        let next = Run(files)
+        next.save()
+        #expect(next.events.all.map(\.text) == ["one"])
     }
 
     @Test func `the files do not grow, also with the longest texts`() throws {

@@ -113,16 +113,19 @@ final class ActivityRecorder {
 extension Broker {
     /// Begins to keep a history, in memory and in a directory; for the first shard.
     ///
+    /// - Parameter identityFile: nothing is written while this file is missing.
     /// - Parameter executor: a thread for the files alone.
     /// - Returns: the files, which are to be closed when the daemon has logged its last line.
     public func recordHistory(
         in directory: String,
+        identityFile: String,
         files: any FileStore,
         executor: any DiskExecutor,
         events: EventLog
     ) -> HistoryStore {
         let store = HistoryStore(
             directory: directory,
+            identityFile: identityFile,
             files: files,
             executor: executor,
             history: shard.shared.limits.history,
