@@ -120,7 +120,7 @@ public final class Broker {
             metrics: metrics,
             logger: logger,
             leaderChanged: { metadata.replicaChanged() },
-            reportedLag: { metadata.laggingNodes(of: $0) }
+            lastReport: { metadata.report(about: $0) }
         )
         let clients = ClientConnections(
             options.limits,

@@ -83,7 +83,9 @@ final class ControllerStatus: Sendable {
     /// The state of the cluster, as far as this controller knows it.
     private var health: ClusterHealth {
         let metadata = store.metadata
-        let leaders = metadata.reassignmentCount == 0 ? LeaderTable() : store.leaders
+        let reported = store.leaders
+        let reportsMatter = metadata.reassignmentCount > 0 || reported.hasLostLeaders
+        let leaders = reportsMatter ? reported : LeaderTable()
         var health = state.withLock { state in
             // Partitions are many, and seldom change.
             if state.version != metadata.version || state.leaders != leaders {

@@ -246,7 +246,7 @@ extension ClusterMetadata {
     /// The health according to the metadata: a partition works if enough of its brokers are online.
     public var health: ClusterHealth { health(knowing: LeaderTable()) }
 
-    /// The same, with the voters that the leaders of moving partitions have reported.
+    /// The same, with the reports of leaders: who votes during a move, and who has stepped down.
     public func health(knowing leaders: LeaderTable) -> ClusterHealth {
         var health = ClusterHealth()
         for topic in topics {
@@ -258,7 +258,8 @@ extension ClusterMetadata {
                 let isOneAway = info.replicas.contains { !$0.joins && !isAt($0) }
                 health.add(
                     ClusterHealth.Partition(
-                        hasLeader: leaders.canHaveLeader(info) { isAt($0) },
+                        hasLeader: leaders.canHaveLeader(info) { isAt($0) }
+                            && !leaders.hasLostLeader(info.group),
                         lacksCopies: isOneAway || info.replicas.count { isAt($0) } < wanted,
                         refusesAcksAll: copiesMin > wanted
                     )

@@ -4,6 +4,7 @@ extension LeaderReport {
     fileprivate func isNewer(than other: LeaderReport) -> Bool {
         guard term == other.term else { return term > other.term }
         guard node == other.node else { return false }
+        guard hasSteppedDown == other.hasSteppedDown else { return true }
         // A controller of an older release would never tell that the copies have caught up.
         guard let lagging else { return other.lagging != nil }
         return lagging.revision > other.lagging?.revision ?? 0
@@ -14,7 +15,8 @@ extension LeaderReport {
 ///
 /// - Invariant: of several reports about a group, the one with the newest term is kept. A term has
 ///   only one leader, which numbers what it says of lagging copies. A report without such a number
-///   takes back what was said of them; apart from that, the order of the reports does not matter.
+///   takes back what was said of them, and the last report says whether the leader has stepped
+///   down. Apart from that, the order of the reports does not matter.
 public struct LeaderTable: Equatable, Sendable {
     /// Every report, in order of group ids.
     public private(set) var all: [LeaderReport] = []
@@ -53,6 +55,14 @@ public struct LeaderTable: Equatable, Sendable {
         let voters = voters(of: info)
         return voters.count(where: isLive) > voters.count / 2
     }
+
+    /// Whether a group's last leader has stepped down, and no successor is known.
+    public func hasLostLeader(_ group: RaftGroupID) -> Bool {
+        leader(of: group)?.hasSteppedDown == true
+    }
+
+    /// Whether any group has lost its leader in that way.
+    public var hasLostLeaders: Bool { all.contains { $0.hasSteppedDown == true } }
 
     /// Forgets a group, because it was deleted.
     public mutating func forget(_ group: RaftGroupID) {

@@ -8,6 +8,10 @@ public struct LeaderReport: Codable, Equatable, Sendable {
     public var node: NodeID
     /// The copies that are behind, and who votes; nil if the leader never had to tell either.
     public var lagging: LaggingCopies?
+    /// True if that replica leads no more and has found no successor; else nil.
+    ///
+    /// Releases up to 0.10.37 neither send this nor pass it on.
+    public var hasSteppedDown: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -27,6 +31,7 @@ public struct LeaderReport: Codable, Equatable, Sendable {
         case term
         case node
         case lagging
+        case hasSteppedDown = "stepped_down"
     }
 }
 

@@ -247,6 +247,22 @@ import Testing
         }
     }
 
+    @Test func `a partition has no leader from a step-down until the next report`() throws {
+        var cluster = Cluster.withBrokers(3)
+        let info = try cluster.createTopic("orders", 1, [[1, 2, 3]]).partitions[0]
+        var report = LeaderReport(group: info.group, term: 2, node: info.replicas[0].node)
+        var leaders = LeaderTable()
+        leaders.take(report)
+        report.hasSteppedDown = true
+        leaders.take(report)
+        let health = cluster.metadata.health(knowing: leaders)
+        #expect(health.withoutLeader == 1 && health.underReplicated == 1)
+        leaders.take(LeaderReport(group: info.group, term: 3, node: info.replicas[1].node))
+        // It comes late.
+        leaders.take(report)
+        #expect(cluster.metadata.health(knowing: leaders).withoutLeader == 0)
+    }
+
     @Test func `a broker with another directory has lost its copies`() throws {
         var cluster = Cluster.withBrokers(1)
         try cluster.createTopic("single", 1, [[1]])

@@ -69,7 +69,7 @@ struct LeaderDirectory {
     ///
     /// False while most of its copies are away: it may be recovered then, and have lost records.
     func hasNotReached(_ epoch: Int32, _ partition: PartitionInfo) -> Bool {
-        guard let leader = leader(of: partition.group) ?? metadata.leader(of: partition.group)
+        guard let leader = leader(of: partition.group) ?? metadata.lastLeader(of: partition.group)
         else {
             return epoch > partition.origin?.term.leaderEpoch ?? 0
                 && metadata.canHaveLeader(partition)

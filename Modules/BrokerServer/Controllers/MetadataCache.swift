@@ -279,9 +279,12 @@ extension MetadataCache {
         cluster.partition(group)?.info.preferredLeader
     }
 
+    /// The newest report of a group's leader.
+    func report(about group: RaftGroupID) -> LeaderReport? { leaders.leader(of: group) }
+
     /// The voters that lag, as the newest report about a group says.
     func laggingNodes(of group: RaftGroupID) -> [NodeID] {
-        leaders.leader(of: group)?.lagging?.nodes ?? []
+        report(about: group)?.lagging?.nodes ?? []
     }
 
     /// Whether a majority of a partition's voters is online.
@@ -299,10 +302,15 @@ extension MetadataCache {
     }
 
     /// Who leads a group, as its leader has told the controllers.
+    func leader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
+        leaders.hasLostLeader(group) ? nil : lastLeader(of: group)
+    }
+
+    /// Who has led a group last, even if it has stepped down since.
     ///
     /// Nil if a majority of the group's voters is away: their leader has lost its leadership, and
-    /// nobody reports that.
-    func leader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
+    /// may be unable to report that.
+    func lastLeader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
         guard let leader = leaders.leader(of: group),
             let info = partition(of: group), canHaveLeader(info)
         else { return nil }

@@ -128,7 +128,7 @@ public final class Partition {
     private let producersMax: Int
     var recentRejections = RecentRejections()
     /// When the last leader went; nil once another one is known to lead.
-    private var leaderlessSince: NIODeadline?
+    var leaderlessSince: NIODeadline?
     /// When the broker began to serve, while this replica has heard of no leader since its start.
     var unledSince: NIODeadline?
     /// How long an election may take.
@@ -202,6 +202,11 @@ public final class Partition {
     /// The leader that the controllers name may have died meanwhile, and this replica would not
     /// have noticed.
     var awaitsFirstLeader: Bool { unledSince.map { .now() < $0 + Self.electionMax } ?? false }
+
+    /// Whether this replica has known no leader for longer than an election takes.
+    var hasLongLackedLeader: Bool {
+        leadership.leader == .none && !isElecting && !awaitsFirstLeader
+    }
 
     /// A number that stays the same while the replica rests and nothing changes; else nil.
     var restNumber: UInt64? { replica?.restNumber(silence: Self.silentTicks.lowerBound - 1) }

@@ -109,8 +109,8 @@ final class Shard {
     private var noted = NotedAssignments()
     /// Called when a partition here has another leader.
     private let leaderChanged: () -> Void
-    /// The voters of a group that lag, as its last leader has told the controllers.
-    private let reportedLag: (RaftGroupID) -> [NodeID]
+    /// What the last leader of a group has told the controllers.
+    private let lastReport: (RaftGroupID) -> LeaderReport?
 
     /// The metadata and the partitions of one moment.
     private struct NotedAssignments: Equatable {
@@ -126,7 +126,7 @@ final class Shard {
         metrics: BrokerMetrics,
         logger: Logger,
         leaderChanged: @escaping () -> Void,
-        reportedLag: @escaping (RaftGroupID) -> [NodeID]
+        lastReport: @escaping (RaftGroupID) -> LeaderReport?
     ) {
         self.eventLoop = manager.eventLoop
         self.manager = manager
@@ -138,7 +138,7 @@ final class Shard {
         self.logger = logger
         self.others = OtherShards(eventLoop: manager.eventLoop)
         self.leaderChanged = leaderChanged
-        self.reportedLag = reportedLag
+        self.lastReport = lastReport
         self.nextTurn = NextTurn(eventLoop: manager.eventLoop)
         self.purgatory = FetchPurgatory(eventLoop: manager.eventLoop)
         self.background = BackgroundWork(eventLoop: manager.eventLoop)
@@ -173,6 +173,7 @@ final class Shard {
         lookAtWriters()
         // Without controllers no leader moves: the list of replicas may have changed.
         if isLed { returnLeaders(ticks) }
+        if isLed { reportStepDowns(again: false) }
         reportLag { partition in
             partition.noteLaggingCopies()
             let group = partition.identity.group
@@ -388,7 +389,7 @@ extension Shard {
 
     /// The replica's role, term or leader changed, or its leadership is confirmed.
     func leadershipChanged(of partition: Partition) {
-        partition.restartLooks(lagging: reportedLag(partition.identity.group))
+        partition.restartLooks(lagging: lastReport(partition.identity.group)?.lagging?.nodes ?? [])
         leaderChanged()
         announce(partition.identity.group)
         reassigner.look(at: partition.identity.group)
@@ -410,6 +411,31 @@ extension Shard {
     /// Reports every partition that is led here: the controller leader may have forgotten.
     func reportLeaders() {
         for partition in table.all where partition.isConfirmedLeader { reportLeader(partition) }
+        reportStepDowns(again: true)
+    }
+
+    /// Reports the replicas that have led last, lead no more, and have found no successor.
+    ///
+    /// Nobody else can know that while all brokers are online: copies may be damaged, or cut off
+    /// from each other. A follower without a leader cannot tell whether only it is cut off.
+    /// - Parameter again: whether to repeat what the controllers have passed on already.
+    private func reportStepDowns(again: Bool) {
+        for partition in table.all {
+            guard var report = lastReport(partition.identity.group),
+                report.node == partition.identity.node
+            else { continue }
+            let isKnown = report.hasSteppedDown == true
+            if partition.hasLongLackedLeader, again || !isKnown {
+                report.hasSteppedDown = true
+            } else if isKnown, partition.isConfirmedLeader, partition.leadership.term < report.term
+            {
+                // An older copy leads again. Its own report has too low a term to count.
+                report.hasSteppedDown = nil
+            } else {
+                continue
+            }
+            reports.add([report])
+        }
     }
 }
 

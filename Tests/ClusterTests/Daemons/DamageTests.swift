@@ -34,6 +34,32 @@ extension ClusterTests {
             }
         }
 
+        @Test func `nobody names a leader that a damaged copy has cost its majority`() async throws
+        {
+            try await TestCluster.run("stepdown") { cluster in
+                try await cluster.fill("pair", 3, copies: 2)
+                let pair = try await cluster.partitionsInSync("pair")[0]
+                let follower = try #require(pair.replicas.first { $0.id != pair.leader })
+                let victim = cluster.broker(follower.id)
+                try await eventually("the records in a segment") {
+                    LogDamage.isInSegment("pair-record-102", in: victim.dataDirectory)
+                }
+                #expect(try await victim.stop() == .status(0))
+                try LogDamage.removePartitions(in: victim.dataDirectory)
+                try victim.start()
+                try await victim.waitUntilReady()
+                let counted = #""partitions_without_leader":1"#
+                try await victim.untilHealth("503", counted)
+                for broker in cluster.brokers {
+                    try await eventually("broker \(broker.number) names no leader") {
+                        let topic = try await cluster.metadata("pair", from: broker).topics.first
+                        return topic?.partitions.first?.leader == -1
+                    }
+                }
+                try await cluster.controllers[0].untilHealth("200", counted)
+            }
+        }
+
         @Test func `a broker that cannot start says what helps, and that helps`() async throws {
             try await TestCluster.run("remedy") { cluster in
                 try await cluster.create("orders", partitions: 3)
