@@ -59,7 +59,7 @@ def bulk(binaries, home, promise, mib, rate):
             found = figures(cluster.bench("bulk", 36_000, 10**9, *load, str(mib * 1024)))
             os.sync()
             read, written = sectors(device)
-        figures(cluster.bench("bulk", 600, 10**9, "--mode", "consume"))
+        figures(cluster.bench("bulk", 600, None, "--mode", "consume"))
         read = sectors(device)[0] - read
     share = 3 * found["bytes"] / (512 * (written - before))
     promise(

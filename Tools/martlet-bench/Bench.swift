@@ -17,6 +17,11 @@ struct Bench: ToolCommand {
             reads them back. A batch size of 1 sends every record alone. --suite runs three \
             loads, which can be compared between releases: single records, full batches, and one \
             record at a time. If records fail, it prints what it has measured and ends with 1.
+
+            With --acks none or leader, reading begins when all records can be read. If some are \
+            still missing after --timeout, it warns. --mode consume reads all that the topic has, \
+            for --duration seconds at most. The other options of the load are about writing, and \
+            it refuses --records and --rate.
             """
     )
 
@@ -66,6 +71,10 @@ struct Bench: ToolCommand {
             throw ValidationError("'\(topic)' is no topic name")
         }
         guard partitions >= 1 else { throw ValidationError("--partitions must be at least 1") }
+        for (name, value) in [("--records", load.records), ("--rate", load.rate)] {
+            guard mode == .consume, value != nil else { continue }
+            throw ValidationError("\(name) is about writing: leave it out with --mode consume")
+        }
         for pid in pid where ProcessorTime.of(pid) == nil {
             throw ValidationError("there is no process \(pid)")
         }
@@ -134,12 +143,38 @@ struct Bench: ToolCommand {
             var figures = try await run.run(client)
             figures.daemonCPUSeconds = ProcessorTime.of(pid) - before
             results.append(.produce(title, options, figures))
+            if mode == .both, options.acks.value != .all, let starts {
+                try await waitForRecords(figures.records, behind: starts, client)
+            }
         }
         if mode != .produce {
             let run = ConsumeLoad(title: title, seconds: options.duration)
             results.append(.consume(title, try await run.run(client, names, from: starts)))
         }
         return results
+    }
+
+    /// Waits until readers can see what was written: only with acks=all is that so at once.
+    private func waitForRecords(
+        _ count: Int,
+        behind starts: [PartitionName: Int64],
+        _ client: ClusterClient
+    ) async throws {
+        let deadline = ContinuousClock.now + .seconds(cluster.timeout)
+        while true {
+            var arrived = 0
+            for (name, start) in starts {
+                arrived += Int(try await client.offset(of: name, at: .latest) - start)
+            }
+            guard arrived < count else { return }
+            guard ContinuousClock.now < deadline else {
+                return Terminal.say(
+                    "martlet bench: warning: \(Words.count(count - arrived, "record")) cannot be "
+                        + "read after \(Words.seconds(cluster.timeout)); --acks all tells why"
+                )
+            }
+            try await Task.sleep(for: .milliseconds(20))
+        }
     }
 
     /// The topic's partitions, and whether it was made just now.

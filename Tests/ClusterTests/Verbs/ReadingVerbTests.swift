@@ -28,6 +28,13 @@ extension ClusterTests {
             #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
         }
 
+        @Test(arguments: ["--records", "--rate"])
+        func `a bench that only reads refuses limits of writing`(_ option: String) async throws {
+            let bench = try await run("bench", "$verb --mode consume \(option) 5 \(Self.nobody)")
+            #expect(bench.exit == .status(64), "\(bench.report)")
+            #expect(bench.errors.contains("\(option) is about writing"), "\(bench.report)")
+        }
+
         @Test func `the check of settings names the file with a wrong network`() async throws {
             let keys = "controller_id: 1\ncontrollers: [1@127.0.0.1:9190]\npeer_allow_list: [ten]\n"
             let line = "cat > c.yaml; '\(try Places.product("controllerd"))' --config c.yaml"

@@ -192,9 +192,19 @@ extension ClusterTests {
                     let load = "--acks none --records 300 --in-flight 2 --batch-size \(size)"
                     let said = try await cluster.succeed("bench", "\(load) --duration 600 --json")
                     #expect(said.contains("\"records\": 300, \"failed\": 0"), "\(said)")
+                    #expect(said.contains("\"records\": 300, \"bytes\""), "all are read: \(said)")
                 }
                 let idle = try await cluster.attempt("bench", "--acks none --idempotence -d 1")
                 #expect(idle.exit == .status(64), "\(idle.report)")
+            }
+        }
+
+        @Test func `bench warns of a record that was refused without an answer`() async throws {
+            try await run("bench-unanswered") { cluster in
+                try await cluster.succeed("topic", "create b --config max.message.bytes=20000")
+                let load = "--topic b --acks none --records 1 --record-size 30000 --timeout 5"
+                let lost = try await cluster.attempt("bench", load)
+                #expect(lost.errors.contains("1 record cannot be read"), "\(lost.report)")
             }
         }
 
