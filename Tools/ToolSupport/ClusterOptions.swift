@@ -190,6 +190,14 @@ public struct OutputOptions: ParsableArguments {
     /// The defaults.
     public init() {}
 
+    /// Refuses a `MARTLET_OUTPUT` that names no format, unless `--json` wins over it.
+    public func validate() throws {
+        guard !json, let wanted = Terminal.environment("MARTLET_OUTPUT"),
+            ClientSettings.Output(rawValue: wanted) == nil
+        else { return }
+        throw ValidationError("MARTLET_OUTPUT must be text or json, not '\(printable(wanted))'")
+    }
+
     /// Whether to print JSON: as asked for, or because the context says so.
     public func isJSON(_ cluster: ClusterOptions) -> Bool { json || cluster.prefersJSON }
 

@@ -105,6 +105,22 @@ extension ClusterTests {
             #expect(names.output.hasPrefix("["), "\(names.report)")
         }
 
+        @Test(arguments: ["JSON", "yaml"])
+        func `a MARTLET_OUTPUT that names no format is refused`(_ value: String) async throws {
+            for (verb, words) in [("metrics", "names"), ("topic", "list \(Self.nobody)")] {
+                let list = try await run(verb, "MARTLET_OUTPUT=\(value) $verb \(words)")
+                #expect(list.exit == .status(64) && list.output.isEmpty, "\(list.report)")
+                #expect(list.errors.contains("text or json, not '\(value)'"), "\(list.report)")
+            }
+            for option in ["--json", "--help"] {
+                let names = try await run(
+                    "metrics",
+                    "MARTLET_OUTPUT=\(value) $verb names \(option)"
+                )
+                #expect(names.isSuccess, "\(names.report)")
+            }
+        }
+
         @Test func `why does not advise --since for a file, which is read whole`() async throws {
             let why = try await run("why", "$verb t/0 --file -", input: "")
             #expect(why.errors.contains("nobody is known"), "\(why.report)")
