@@ -22,6 +22,9 @@ struct Why: ToolCommand {
             were copied; without either it reads this machine's, with those that \
             systemd-journal-remote has gathered here. Of several clusters in the journals it \
             shows the one with the most machines, or else the one that wrote last.
+
+            --json prints a list of the changes, the newest one last. The last element has such \
+            a transaction as "hanging_transaction"; if no change is known, it has nothing else.
             """
     )
 
@@ -57,11 +60,11 @@ struct Why: ToolCommand {
         let subject = try subject()
         journals.warnOfOtherCluster(for: "martlet why")
         let entries = try journals.read(for: "martlet why")
-        let isHeldUp = !output.isJSON && tellOfTransaction(entries, subject)
+        let hanging = HangingTransaction(in: subject, entries)
+        if let hanging, !output.isJSON { tell(hanging) }
         let history = LeaderHistory(of: subject, in: entries)
-        guard !history.moves.isEmpty else {
-            // A partition that has kept its leader for long has been explained all the same.
-            if isHeldUp { return }
+        // A partition that has kept its leader for long is explained by its transaction.
+        guard !history.moves.isEmpty || hanging != nil else {
             let unknown = "nobody is known to have led \(name(subject))"
             // Files are read whole: --since would not help.
             if journals.host.isEmpty, journals.directory.isEmpty, !journals.file.isEmpty {
@@ -77,32 +80,23 @@ struct Why: ToolCommand {
                 advice: "Look further back (--since), or read more journals (--host)."
             )
         }
-        if output.isJSON { return try Terminal.put(json: moves(history).map(MoveJSON.init)) }
-        tell(history, subject)
+        guard output.isJSON else { return tell(history, subject) }
+        var list = moves(history).map(MoveJSON.init)
+        if list.isEmpty { list = [MoveJSON()] }
+        list[list.count - 1].hangingTransaction = hanging.map(TransactionJSON.init)
+        try Terminal.put(json: list)
     }
 
-    /// Says why readers of committed records get nothing, if a transaction is open for too long.
-    ///
-    /// - Returns: whether one is.
-    private func tellOfTransaction(_ entries: [JournalEntry], _ subject: LeaderHistory.Subject)
-        -> Bool
-    {
-        guard case .partition(let topic, let number) = subject,
-            let entry = ProblemHistory(entries).beginning(
-                of: .hangingTransaction(topic: topic, number: number)
-            )
-        else { return false }
-        // A value that begins with a dash would pass for an option.
-        let option = topic.hasPrefix("-") ? "--partition=" : "--partition "
+    /// Says why readers of committed records get nothing.
+    private func tell(_ hanging: HangingTransaction) {
         print(
             """
-            a transaction holds up readers, \(JournalClock.full(entry.time))
-              \(printable(entry.line))
-              do: martlet txn describe \(option)\(topic)/\(number)
+            a transaction holds up readers, \(JournalClock.full(hanging.entry.time))
+              \(printable(hanging.entry.line))
+              do: \(hanging.command)
 
             """
         )
-        return true
     }
 
     /// The changes that are shown.
@@ -157,17 +151,55 @@ struct Why: ToolCommand {
     }
 }
 
+/// A transaction that is open for too long.
+private struct HangingTransaction {
+    /// The entry that has first told of it.
+    let entry: JournalEntry
+    /// The command that shows more.
+    let command: String
+
+    /// Nil if the journals know of none that is still open.
+    init?(in subject: LeaderHistory.Subject, _ entries: [JournalEntry]) {
+        guard case .partition(let topic, let number) = subject,
+            let entry = ProblemHistory(entries).beginning(
+                of: .hangingTransaction(topic: topic, number: number)
+            )
+        else { return nil }
+        self.entry = entry
+        // A value that begins with a dash would pass for an option.
+        let option = topic.hasPrefix("-") ? "--partition=" : "--partition "
+        command = "martlet txn describe \(option)\(topic)/\(number)"
+    }
+}
+
+/// What `--json` prints of a hanging transaction; the names of the fields are an interface.
+private struct TransactionJSON: Encodable {
+    /// When the journal has told of it; milliseconds since 1970.
+    var time: Int64
+    var evidence: [String]
+
+    init(_ hanging: HangingTransaction) {
+        time = hanging.entry.time / 1_000
+        evidence = [hanging.entry.line]
+    }
+}
+
 /// What `--json` prints of a change of leader; the names of the fields are an interface.
 private struct MoveJSON: Encodable {
     /// Milliseconds since 1970.
-    var time: Int64
-    var term: UInt64
+    var time: Int64?
+    var term: UInt64?
     /// The former leader; left out if no journal tells.
     var from: Int32?
-    var to: Int32
+    var to: Int32?
     var leaderlessMilliseconds: Int64?
-    var cause: String
-    var evidence: [String]
+    var cause: String?
+    var evidence: [String]?
+    /// Only in the last element: the list is released, and has no other place for it.
+    var hangingTransaction: TransactionJSON?
+
+    /// Stands for the present leader's term where the journals do not tell how it began.
+    init() {}
 
     init(_ move: LeaderHistory.Move) {
         time = move.to.entry.time / 1_000

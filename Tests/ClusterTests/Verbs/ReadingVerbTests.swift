@@ -127,6 +127,37 @@ extension ClusterTests {
             #expect(!why.errors.contains("since"), "\(why.report)")
         }
 
+        @Test(arguments: [false, true])
+        func `why names a hanging transaction in JSON, too`(knowsLeader: Bool) async throws {
+            let partition = """
+                SYSLOG_IDENTIFIER=brokerd
+                MARTLET_BROKER=2
+                MARTLET_GROUP=1001
+                MARTLET_TOPIC=t
+                MARTLET_PARTITION=0
+                """
+            let elected = """
+                __REALTIME_TIMESTAMP=1781000000000000
+                \(partition)
+                MESSAGE_ID=442c587f6ec24498ac7973768f840ea5
+                MARTLET_TERM=1
+                MESSAGE=leads
+                """
+            let hanging = """
+                __REALTIME_TIMESTAMP=1781000009000000
+                \(partition)
+                MESSAGE_ID=cbcc754fb3824d789f7da9eed4ff7626
+                MESSAGE=transaction x is open
+                """
+            let journal = (knowsLeader ? "\(elected)\n\n" : "") + "\(hanging)\n\n"
+            let why = try await run("why", "$verb t/0 --file - --json", input: journal)
+            #expect(why.isSuccess && why.output.hasPrefix("["), "\(why.report)")
+            for part in ["\"hanging_transaction\"", "transaction x is open", "1781000009000"] {
+                #expect(why.output.contains(part), "\(why.report)")
+            }
+            #expect(why.output.contains("\"to\" : 2") == knowsLeader, "\(why.report)")
+        }
+
         @Test func `what a client has chosen does not steer the terminal of why`() async throws {
             let journal = """
                 __REALTIME_TIMESTAMP=1781000000000000
