@@ -43,8 +43,20 @@ public struct BackupFolder: Sendable {
         }
     }
 
+    /// Creates the folder and those above it; returns the ones that were missing, outermost first.
+    public func create() throws(BackupError) -> [String] {
+        do throws(DiskError) { return try create(path) } catch { throw .disk(error) }
+    }
+
+    /// Takes back what ``create()`` has made, as far as nothing was put there; hold the lock.
+    public func removeIfEmpty(_ created: [String]) {
+        for directory in created.reversed() { try? files.removeDirectory(directory) }
+    }
+
     /// Creates a directory and those above it as far as they are missing, so that their names last.
-    func create(_ directory: String) throws(DiskError) {
+    @discardableResult
+    func create(_ directory: String) throws(DiskError) -> [String] {
+        var created: [String] = []
         var made = directory.hasPrefix("/") ? "" : "."
         for part in directory.split(separator: "/") {
             let parent = made.isEmpty ? "/" : made
@@ -52,7 +64,9 @@ public struct BackupFolder: Sendable {
             guard !files.leadsToDirectory(made) else { continue }
             try files.makeDirectory(made)
             try files.syncDirectory(parent)
+            created.append(made)
         }
+        return created
     }
 
     func directory(_ topic: String, _ partition: Int32) -> String {

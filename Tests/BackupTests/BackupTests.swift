@@ -247,6 +247,21 @@ import Testing
         #expect(try folder.manifest() == old)
     }
 
+    @Test func `only folders that are new and empty are taken back`() throws {
+        let files = MemoryFiles()
+        try files.makeDirectory("/old")
+        let folder = BackupFolder("/old/year/day", files: files)
+        let created = try folder.create()
+        #expect(created == ["/old/year", "/old/year/day"])
+        folder.removeIfEmpty(created)
+        #expect(try files.list("/old").isEmpty)
+        #expect(try folder.create() == created)
+        try folder.save(BackupManifest(cluster: "c1", time: 5))
+        folder.removeIfEmpty(created)
+        #expect(folder.exists)
+        #expect(try folder.create().isEmpty)
+    }
+
     @Test func `a full disk ends the run, and what was whole stays`() throws {
         let files = MemoryFiles()
         let (folder, manifest) = try Self.make(files, batches: 2)

@@ -54,8 +54,13 @@ struct BackUp: ToolCommand {
     func perform() async throws {
         let folder = BackupFolder(to)
         do {
+            let created = try folder.create()
             let lock = try folder.lock()
-            defer { lock.release() }
+            defer {
+                // An empty folder with today's name would pass for today's backup.
+                folder.removeIfEmpty(created)
+                lock.release()
+            }
             try await cluster.withClient("martlet-backup") { client in
                 let run = try BackupRun(client, folder)
                 do {

@@ -23,6 +23,16 @@ extension ClusterTests {
             #expect(audit.exit == .status(69), "\(audit.report)")
         }
 
+        @Test func `a backup that has written nothing leaves no folder of its own`() async throws {
+            let script = """
+                mkdir old
+                for to in old old/year/day; do $verb a --to $to \(Self.nobody) || echo $?; done
+                find old
+                """
+            let left = try await run("backup", script)
+            #expect(left.output == "69\n69\nold\n", "\(left.report)")
+        }
+
         @Test func `a state that no group can have is refused`() async throws {
             let list = try await run("group", "$verb list --state Stabel \(Self.nobody)")
             #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
