@@ -32,4 +32,21 @@ extension ClusterClient {
         if !left.isEmpty { Terminal.say("\(tool): not finished: \(left.joined(separator: ", "))") }
         return failure
     }
+
+    /// How a tool ends that has learned nothing of some partitions.
+    ///
+    /// If one has no leader, the status is that of `leaderNotAvailable`, as in all other verbs.
+    /// Otherwise a broker has not answered.
+    public func status(ofSilent partitions: [PartitionName]) async -> ToolStatus {
+        let silent = Set(partitions)
+        guard !silent.isEmpty,
+            let cluster = try? await describe(topics: Array(Set(silent.map(\.topic))))
+        else { return .unreachable }
+        let lacksLeader = cluster.topics.contains { topic in
+            topic.partitions.contains {
+                $0.leader < 0 && silent.contains(PartitionName(topic.name, $0.id))
+            }
+        }
+        return lacksLeader ? .refused : .unreachable
+    }
 }

@@ -9,13 +9,13 @@ import Settings
 public enum ToolStatus: Int32, Sendable {
     /// Everything was done.
     case done = 0
-    /// The cluster refused, or something was found wrong.
+    /// The cluster refused, a partition has no leader, or something was found wrong.
     case refused = 1
     /// Clients cannot use a part of the cluster, or all of it: `martlet cluster health`.
     case down = 2
     /// The command line makes no sense.
     case usage = 64
-    /// No broker could be reached, or none answered in time.
+    /// No broker could be reached, or one that was needed did not answer in time.
     case unreachable = 69
     /// The tool itself is wrong.
     case bug = 70

@@ -207,7 +207,7 @@ struct Bench: ToolCommand {
             try await Task.sleep(for: .milliseconds(50))
         }
         throw ToolFailure(
-            .unreachable,
+            .refused,
             "topic '\(topic)' has partitions without a leader "
                 + "after \(Words.seconds(cluster.timeout))",
             advice: "`martlet cluster status` shows which."

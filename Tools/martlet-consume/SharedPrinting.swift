@@ -144,7 +144,11 @@ final class SharedPrinting: Sendable {
                 if !silent.isSuperset(of: undone) {
                     deadline = ContinuousClock.now + patience
                 } else if ContinuousClock.now > deadline {
-                    throw KafkaClientError.timedOut("\(first) does not say what is left")
+                    throw ToolFailure(
+                        await client.status(ofSilent: undone),
+                        "timed out: \(first) does not say what is left",
+                        advice: "`martlet cluster status` shows which partitions have no leader."
+                    )
                 }
                 Task {
                     try await Task.sleep(for: .milliseconds(250))

@@ -54,7 +54,13 @@ struct Describe: ToolCommand {
                 }
                 reports.append(report)
             }
-            if export { return try Self.export(reports.flatMap(\.partitions)) }
+            if export {
+                let partitions = reports.flatMap(\.partitions)
+                let status = await client.status(
+                    ofSilent: partitions.filter(\.isSilent).map(\.name)
+                )
+                return try Self.export(partitions, failingWith: status)
+            }
             if output.isJSON(cluster) {
                 return try Terminal.put(json: reports.map(GroupInDetail.init))
             }
@@ -87,7 +93,10 @@ struct Describe: ToolCommand {
     }
 
     /// Prints the offsets that are known, and fails if these may not be all.
-    static func export(_ partitions: [GroupReport.Partition]) throws {
+    static func export(
+        _ partitions: [GroupReport.Partition],
+        failingWith status: ToolStatus = .unreachable
+    ) throws {
         for partition in partitions {
             guard let committed = partition.committed else { continue }
             print("\(partition.name.topic),\(partition.name.partition),\(committed)")
@@ -95,7 +104,7 @@ struct Describe: ToolCommand {
         let silent = partitions.filter(\.isSilent).map { "\($0.name)" }
         guard silent.isEmpty else {
             throw ToolFailure(
-                .unreachable,
+                status,
                 "the list is not whole: no answer from \(silent.joined(separator: ", "))",
                 advice: "`martlet cluster status` shows which partitions have no leader."
             )

@@ -114,7 +114,7 @@ struct Reset: ToolCommand {
             let topics = Set(partitions.map(\.topic)).sorted()
             let shown = yes ? [] : try await client.describe(topics: topics).topics
             let plan = try await client.planReset(ofGroup: name, kind: kind, partitions, to: target)
-            try Self.show(plan)
+            try await Self.show(plan, client)
             // Behind a share group's start, records may be done that are to come again.
             let changes = plan.changes.filter {
                 $0.committed != $0.target || (kind == .share && $0.target < $0.end)
@@ -169,10 +169,10 @@ struct Reset: ToolCommand {
     }
 
     /// Shows what would become of each partition, and refuses what cannot be planned.
-    private static func show(_ plan: OffsetResetPlan) throws {
+    private static func show(_ plan: OffsetResetPlan, _ client: ClusterClient) async throws {
         if let first = plan.unknown.first {
             throw ToolFailure(
-                .unreachable,
+                await client.status(ofSilent: [first]),
                 "the leader of \(first) does not say which offsets it has",
                 advice: "`martlet cluster status` shows which partitions have no leader."
             )

@@ -121,7 +121,7 @@ struct Trim: ToolCommand {
         for partition in partitions {
             guard let start = starts[partition], let target = targets[partition] else {
                 throw ToolFailure(
-                    .unreachable,
+                    await client.status(ofSilent: [partition]),
                     "the leader of \(partition) does not say which offsets it has",
                     advice: "`martlet cluster status` shows which partitions have no leader."
                 )

@@ -20,6 +20,7 @@ extension ClusterTests {
                 try await trim(cluster)
                 try await consume(cluster)
                 try await bench(cluster)
+                try await compareStatuses(cluster)
                 try cluster.broker(lost).start()
                 try await cluster.broker(lost).waitUntilReady()
                 #expect(try await cluster.succeed("delayed", "commit a x").contains(" 1 message"))
@@ -74,10 +75,24 @@ extension ClusterTests {
             }
         }
 
+        /// Every verb that needs the partition ends with the same status.
+        private func compareStatuses(_ cluster: TestCluster) async throws {
+            for (verb, words) in [
+                ("produce", "a --partition 1"), ("consume", "a -p 1 --exit"),
+                ("topic", "trim a --before end"), ("group", "reset g a --to latest --yes"),
+            ] {
+                // At first the group's coordinator may be missing, or a broker may lag behind.
+                try await eventually("\(verb) ends with 1", within: .seconds(60)) {
+                    let run = try await cluster.attempt(verb, "\(words) --timeout 3", input: "x\n")
+                    return run.exit == .status(1) && run.errors.contains("a-1")
+                }
+            }
+        }
+
         /// The wait for leaders ends after --timeout.
         private func bench(_ cluster: TestCluster) async throws {
             let run = try await cluster.attempt("bench", "--topic a --timeout 3")
-            #expect(run.exit == .status(69) && run.errors.contains("after 3 s"), "\(run.report)")
+            #expect(run.exit == .status(1) && run.errors.contains("after 3 s"), "\(run.report)")
         }
     }
 }

@@ -272,7 +272,7 @@ extension ClusterTests {
                 // At first the coordinator may be away, too.
                 try await eventually("it names a partition", within: .seconds(120)) {
                     let read = try await cluster.attempt("consume", "a --share q -e --timeout 3")
-                    return read.exit == .status(69) && read.errors.contains("what is left")
+                    return read.exit == .status(1) && read.errors.contains("what is left")
                 }
             }
         }
