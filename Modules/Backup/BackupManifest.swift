@@ -160,7 +160,7 @@ extension BackupManifest.Topic {
     public func mayLoseKeys(settings: [String: String]) -> Bool {
         guard let policy = settings["cleanup.policy"], policy.contains("compact"),
             policy.contains("delete"),
-            // No limit is -1.
+            // No limit is negative.
             let kept = settings["retention.bytes"].flatMap({ UInt64($0) })
         else { return false }
         return partitions.contains { $0.files.reduce(UInt64(0)) { $0 &+ $1.bytes } > kept }

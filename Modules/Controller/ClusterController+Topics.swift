@@ -299,7 +299,7 @@ extension ClusterController {
         try Self.check(increase, of: topic)
         let added = Int(increase.count) - count
         let assignments: [[BrokerID]]
-        if let given = increase.assignments, !given.isEmpty {
+        if let given = increase.assignments {
             guard given.count == added else {
                 throw RequestFailure(
                     .invalidReplicaAssignment,

@@ -29,6 +29,12 @@ enum TopicValidation {
         guard metadata.topic(name) == nil else {
             throw RequestFailure(.topicAlreadyExists, "Topic '\(name)' already exists.")
         }
+        guard name != .clusterMetadata else {
+            throw RequestFailure(
+                .invalidRequest,
+                "Creation of internal topic \(name) is prohibited."
+            )
+        }
         let entries = topic.configs.sorted { $0.key < $1.key }
         let configs = TopicConfigs(entries.map { ConfigEntry($0.key, $0.value) })
         try validateLengths(of: configs)

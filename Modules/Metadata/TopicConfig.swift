@@ -94,7 +94,8 @@ public struct TopicConfig: Equatable, Sendable {
         switch rule {
         case .integer(let range):
             let end = range.upperBound == .max ? "on" : "to \(range.upperBound)"
-            let limits = "from \(range.lowerBound) \(end)"
+            let limits =
+                range.lowerBound == .min ? "or -1 for no limit" : "from \(range.lowerBound) \(end)"
             if name.hasSuffix(".ms") {
                 return "a whole number of milliseconds \(limits), such as 604800000 for 7 days"
             }
@@ -361,7 +362,8 @@ extension TopicConfig {
         "retention.bytes",
         .long,
         "-1",
-        .integer(-1...Int64.max),
+        // As in Kafka, every negative number means the same as -1.
+        .integer(Int64.min...Int64.max),
         .acts,
         "How many bytes of a partition are kept; -1 is without limit."
     )

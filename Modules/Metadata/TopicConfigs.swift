@@ -92,7 +92,7 @@ extension TopicConfigs {
     public var maxMessageBytes: Int { Int(integer(.maxMessageBytes)) }
     /// How long closed segments are kept; milliseconds, -1 for ever.
     public var retentionMs: Int64 { integer(.retentionMs) }
-    /// How many bytes of a partition are kept; -1 without limit.
+    /// How many bytes of a partition are kept; negative without limit.
     public var retentionBytes: Int64 { integer(.retentionBytes) }
     /// How large a segment grows; bytes.
     public var segmentBytes: Int { Int(integer(.segmentBytes)) }

@@ -32,6 +32,10 @@ public struct TopicName: Hashable, Comparable, Sendable, CustomStringConvertible
     public static let consumerOffsets = TopicName(internalName: "__consumer_offsets")
     /// The topic that holds transactions' states.
     public static let transactionState = TopicName(internalName: "__transaction_state")
+    /// What Kafka's protocol calls the controllers' log; no new topic gets this name.
+    ///
+    /// It is valid and not internal all the same: earlier releases have let clients create it.
+    public static let clusterMetadata = TopicName(internalName: "__cluster_metadata")
 
     private init(internalName: String) { self.text = internalName }
 

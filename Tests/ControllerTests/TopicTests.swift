@@ -210,6 +210,8 @@ import Testing
 
     @Test(arguments: [
         BadTopic(name: "a b", code: 17),
+        BadTopic(name: "__cluster_metadata", code: 42),
+        BadTopic(assignments: ["0": []], code: 39),
         BadTopic(partitions: 0, code: 37),
         BadTopic(partitions: 20_000, code: 37),
         BadTopic(replicas: 0, code: 38),
@@ -383,6 +385,20 @@ import Testing
             )
         }
         #expect(more.topics.map(\.errorCode) == [39, 0])
+    }
+
+    @Test(arguments: [false, true])
+    func `an empty assignment of new partitions is refused`(validateOnly: Bool) async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1)
+        let controller = world.controller
+        let request = ControllerCreatePartitionsRequest(
+            topics: [PartitionIncrease(name: "orders", count: 2, assignments: [:])],
+            validateOnly: validateOnly
+        )
+        let more = try await world.whileTicking { try await controller.createPartitions(request) }
+        #expect(more.topics.map(\.errorCode) == [39])
     }
 
     @Test func `a new compaction lag must fit the one that the topic has`() async throws {

@@ -49,6 +49,8 @@ import ToolSupport
         var here = ["retention.ms": "-1", "retention.bytes": "-1", "min.compaction.lag.ms": "0"]
         here["cleanup.policy"] = "delete"
         #expect(ShorterRetention.needed(there: there, here: here).isEmpty)
+        here["retention.bytes"] = "-2"
+        #expect(ShorterRetention.needed(there: there, here: here).isEmpty)
         here["retention.ms"] = "7"
         let both = ["cleanup.policy=compact", "min.compaction.lag.ms=30"]
         #expect(ShorterRetention.needed(there: there, here: here) == both)

@@ -22,6 +22,9 @@ import Testing
         #expect(TopicConfig.minCleanableDirtyRatio.refusal(of: "1.5") != nil)
         #expect(TopicConfig.minCleanableDirtyRatio.refusal(of: "0.5\0junk") != nil)
         #expect(TopicConfig.retentionMs.refusal(of: "-1") == nil)
+        // Kafka has a lower bound only for the time.
+        #expect(TopicConfig.retentionMs.refusal(of: "-2") != nil)
+        #expect(TopicConfig.retentionBytes.refusal(of: "-2") == nil)
         #expect(
             TopicConfig.refusal(of: TopicConfigs([ConfigEntry("retention.years", "1")]))
                 == "Unknown topic config name: retention.years"
@@ -44,6 +47,10 @@ import Testing
             (
                 .segmentBytes, "3GiB",
                 "a whole number of bytes from 14 to 2147483647, such as 1048576 for 1 MiB"
+            ),
+            (
+                .retentionBytes, "1GB",
+                "a whole number of bytes or -1 for no limit, such as 1048576 for 1 MiB"
             ),
             (.compressionLz4Level, "18", "a whole number from 1 to 17"),
             (.minCleanableDirtyRatio, "50%", "a number from 0 to 1, such as 0.5"),

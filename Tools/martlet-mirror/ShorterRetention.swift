@@ -22,7 +22,8 @@ struct ShorterRetention {
             return []
         }
         // Without a limit, the policy "delete" deletes nothing.
-        let ways = limits.allSatisfy { here[$0] == "-1" } ? ["compact"] : ["compact", "delete"]
+        let keepsAll = limits.allSatisfy { (Int64(here[$0] ?? "") ?? 0) < 0 }
+        let ways = keepsAll ? ["compact"] : ["compact", "delete"]
         let cleansMore = ways.contains { own.contains($0) && !policy.contains($0) }
         var needed = cleansMore ? ["cleanup.policy=\(policy)"] : []
         let advised = cleansMore ? policy : own

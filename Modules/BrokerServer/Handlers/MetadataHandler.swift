@@ -175,7 +175,8 @@ enum MetadataHandler {
         var seen: Set<String> = []
         return (body.topics ?? []).compactMap { topic in
             guard let name = topic.name, let valid = TopicName(name), !valid.isInternal,
-                broker.metadata.topic(named: name) == nil, seen.insert(name).inserted,
+                valid != .clusterMetadata, broker.metadata.topic(named: name) == nil,
+                seen.insert(name).inserted,
                 access.sees(.topic(name))
             else { return nil }
             return name

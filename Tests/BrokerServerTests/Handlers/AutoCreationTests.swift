@@ -44,6 +44,19 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the name of the controllers' log is not created for a client`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        var topic = MetadataRequest.MetadataRequestTopic()
+        topic.name = "__cluster_metadata"
+        var request = MetadataRequest()
+        request.allowAutoTopicCreation = true
+        request.topics = [topic]
+        let answer = try await client.call(.metadata, 9, request, MetadataResponse.self)
+        #expect(answer.topics.map(\.errorCode) == [KafkaError.unknownTopicOrPartition.rawValue])
+        try await broker.stop()
+    }
+
     @Test func `a topic that another broker has just created is nothing to warn of`() async throws {
         let broker = try await TestBroker.start()
         let codes = try await broker.reference.run { broker in

@@ -64,7 +64,7 @@ import Testing
 
     @Test func `what is kept is never less than asked for`() {
         let history = Self.history(segments: 5, bytes: 100)
-        for (kept, start) in [(500, nil), (401, nil), (400, 100), (250, 200), (0, 500)]
+        for (kept, start) in [(500, nil), (401, nil), (400, 100), (250, 200), (0, 500), (-2, nil)]
             as [(Int, Int64?)]
         {
             let command = Self.command(
