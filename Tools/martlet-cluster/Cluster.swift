@@ -84,8 +84,7 @@ struct Status: ToolCommand {
             print("reassigning       \(Reassign.progress(move, inSync: partition?.inSync ?? []))")
         }
         for topic in report.thinTopics {
-            let least = report.copies(of: topic)
-            let copies = Words.count(least, "copy", plural: "copies")
+            let copies = report.fewestCopies(of: topic)
             let usual = ClusterReport.usualCopies
             print("few copies        \(topic.name) (\(copies); the brokers could hold \(usual))")
         }

@@ -376,11 +376,22 @@ public struct ClusterReport: Sendable {
     }
 
     /// The fewest copies that a partition of a topic has, without those that a move takes away.
-    public func copies(of topic: TopicDescription) -> Int {
+    public func copies(of topic: TopicDescription) -> Int { copiesOfEach(topic).min() ?? 0 }
+
+    /// The fewest copies of a topic in words; says in how many partitions, if others have more.
+    public func fewestCopies(of topic: TopicDescription) -> String {
+        let (counts, least) = (copiesOfEach(topic), copies(of: topic))
+        let words = Words.count(least, "copy", plural: "copies")
+        let thinnest = counts.count { $0 == least }
+        guard thinnest < counts.count else { return words }
+        return "\(words) in \(Words.grouped(thinnest)) of \(Words.count(counts.count, "partition"))"
+    }
+
+    private func copiesOfEach(_ topic: TopicDescription) -> [Int] {
         topic.partitions.map { partition -> Int in
             let leaving = going[PartitionName(topic.name, partition.id)] ?? []
             return partition.replicas.count { !leaving.contains($0) }
-        }.min() ?? 0
+        }
     }
 
     /// The moves that are under way; none where a broker does not tell.

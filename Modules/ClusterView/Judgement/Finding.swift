@@ -433,8 +433,7 @@ public struct Finding: Encodable, Equatable, Sendable {
                 partitions_per_broker_max.
                 """
             return Finding(
-                what: "Topic \(topic.name) has only "
-                    + "\(Words.count(copies, "copy", plural: "copies")): \(risk).",
+                what: "Topic \(topic.name) has only \(report.fewestCopies(of: topic)): \(risk).",
                 advice: report.growingTopics.contains(topic.name) ? wait : reassign
             )
         }
