@@ -69,7 +69,8 @@ struct Alter: ToolCommand {
             \(TopicSetting.units)
 
             The number of partitions can only grow. Records stay where they are; new ones with the \
-            same key may go to another partition than before.
+            same key may go to another partition than before. New partitions get as many copies \
+            as partition 0 has.
             """
     )
 
