@@ -160,7 +160,8 @@ extension ControllerDaemon {
     ///
     /// The others are asked themselves: only a leader hears all of them, and it is about to go.
     func stopObstacle() async -> String? {
-        guard let node = store.node else { return nil }
+        // One that was removed while it was away still finds itself among the members it knows.
+        guard let node = store.node, !status.isRemoved else { return nil }
         let obstacle = await controllersAway(node)
         let answer = await mayStop(ControlledShutdownRequest(isHindered: obstacle != nil))
         let isNeeded = store.members.voters.count > 2

@@ -117,6 +117,21 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a controller that was removed in its absence waits for nobody`() async throws {
+            try await TestCluster.run("stop-removed", Self.threeControllers) { cluster in
+                try await cluster.untilControllers([1, 2, 3])
+                let third = cluster.controllers[2]
+                #expect(try await third.stop() == .status(0))
+                try await cluster.untilControllers([1, 2, 3], away: 3)
+                try await cluster.succeed("cluster", "remove-controller 3")
+                try third.start()
+                try await third.untilLogged("is no member of the cluster's controllers any more")
+                cluster.controllers[0].send(SIGKILL)
+                third.send(SIGTERM)
+                #expect(try await third.untilEnded(within: .seconds(30)) == .status(0))
+            }
+        }
+
         @Test func `a move to a broker that is away holds no other broker up`() async throws {
             var shape = Self.shape(waiting: 600_000)
             shape.brokers = 4
