@@ -52,7 +52,7 @@ import Testing
             leavingBrokers: [],
             addresses: [:]
         )
-        return Finding.all(report).filter { $0.advice.hasSuffix("--cancel") }
+        return Finding.all(report).filter { $0.advice.contains("choose other brokers") }
     }
 
     @Test func `a move to a broker that is away is named, with the ways out`() throws {
@@ -63,6 +63,12 @@ import Testing
         #expect(finding.advice.hasSuffix("martlet cluster reassign t/0 --cancel"))
         let many = findings(to: [1, 4, 5], away: [5], partitions: 3).map(\.what)
         #expect(many == ["Moves wait while broker 5 is away: t: partitions 0-2."])
+    }
+
+    @Test func `copies that are filled anew after a recovery are not to be cancelled`() throws {
+        let finding = try #require(findings(to: [1, 2, 3], away: [2, 3]).first)
+        #expect(finding.advice.hasPrefix("Bring back broker 2,3, with an empty disk if its own"))
+        #expect(finding.advice.hasSuffix("martlet cluster reassign t/0 --to BROKERS"))
     }
 
     @Test func `a full disk holds up the move that brings a copy there`() throws {

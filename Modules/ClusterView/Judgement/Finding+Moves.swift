@@ -18,7 +18,14 @@ extension Finding {
             let takers = move.fullTakers(among: report.cluster.brokers)
             return awaited(by: move, among: away) + takers.filter { !partition.inSync.contains($0) }
         }
-        return waiting.map { waitingMove($0, full: full) }
+        return waiting.map { shortage in
+            // Copies that are filled anew where they were, as after a recovery, have no way back.
+            let hasWayBack = shortage.partitions.allSatisfy { number in
+                let move = moves[PartitionName(shortage.topic, number)]
+                return move?.adding.isEmpty == false || move?.removing.isEmpty == false
+            }
+            return waitingMove(shortage, full: full, hasWayBack: hasWayBack)
+        }
     }
 
     /// New controllers that get no vote while they are away.
@@ -46,12 +53,17 @@ extension Finding {
         return absent.count * 2 >= target.count ? absent : absent.filter(move.adding.contains)
     }
 
-    private static func waitingMove(_ shortage: ClusterReport.Shortage, full: [Int32]) -> Finding {
+    private static func waitingMove(
+        _ shortage: ClusterReport.Shortage,
+        full: [Int32],
+        hasWayBack: Bool
+    ) -> Finding {
         var (causes, remedies) = ([String](), [String]())
         let away = shortage.brokers.filter { !full.contains($0) }
         if !away.isEmpty {
             causes.append("broker \(Words.list(away)) is away")
-            remedies.append("Bring back broker \(Words.list(away)).")
+            let disk = hasWayBack ? "" : ", with an empty disk if its own is lost"
+            remedies.append("Bring back broker \(Words.list(away))\(disk).")
         }
         let full = shortage.brokers.filter(full.contains)
         if !full.isEmpty {
@@ -61,13 +73,14 @@ extension Finding {
         let isOne = shortage.partitions.count == 1
         let first = "\(shortage.topic)/\(shortage.partitions[0])"
         let reassign = { "martlet cluster reassign \(ShellWord.topic(first, with: $0))" }
+        let back = hasWayBack ? "; or take the move back: \(reassign("--cancel"))" : ""
         return Finding(
             what: "\(isOne ? "A move waits" : "Moves wait") while "
                 + "\(causes.joined(separator: " and ")): \(shortage.name).",
             advice: """
                 \(remedies.joined(separator: " ")) \
                 Or\(isOne ? "" : ", for each partition,") choose other brokers: \
-                \(reassign("--to BROKERS")); or take the move back: \(reassign("--cancel"))
+                \(reassign("--to BROKERS"))\(back)
                 """
         )
     }
