@@ -116,7 +116,9 @@ struct Install: ToolCommand {
                 .refused,
                 "no settings were changed: \(etc) has no brokerd.yaml, brokerd-N.yaml, "
                     + "controllerd.yaml or controllerd-N.yaml for these daemons",
-                advice: "Name their folder with --etc, or add the lines above by hand and restart."
+                advice: "On a new machine, first set broker_id and controller_id there to the "
+                    + "numbers above, and run this again. Else name the settings' folder with "
+                    + "--etc, or add the lines above by hand and restart."
             )
         }
         let names = Self.unitNames(of: daemons)

@@ -332,6 +332,7 @@ extension ClusterTests {
                 let none = try await desk.cert("install", folder, "--etc", "empty")
                 #expect(none.exit == .status(1), "\(none.report)")
                 #expect(none.output.contains("/empty/tls/server.crt"), "\(none.report)")
+                #expect(none.errors.contains("first set broker_id"), "\(none.report)")
                 try writeFile("\(etc)/other.yaml", "listeners:\n  client: 127.0.0.1:9093\n")
                 let taken = try await desk.cert("install", folder, "--etc", etc)
                 #expect(taken.exit == .status(1), "\(taken.report)")
