@@ -299,7 +299,8 @@ extension ClusterController {
         try Self.check(increase, of: topic)
         let added = Int(increase.count) - count
         let assignments: [[BrokerID]]
-        if let given = increase.assignments {
+        // Kafka refuses an empty list. But kafka-python 3.0.9 sends one when it means none.
+        if let given = increase.assignments, !given.isEmpty {
             guard given.count == added else {
                 throw RequestFailure(
                     .invalidReplicaAssignment,

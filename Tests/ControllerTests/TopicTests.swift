@@ -388,7 +388,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `an empty assignment of new partitions is refused`(validateOnly: Bool) async throws {
+    func `an empty assignment of new partitions is none`(validateOnly: Bool) async throws {
         let world = await World()
         try await world.registerAll()
         _ = try await world.createTopic("orders", partitions: 1)
@@ -398,7 +398,7 @@ import Testing
             validateOnly: validateOnly
         )
         let more = try await world.whileTicking { try await controller.createPartitions(request) }
-        #expect(more.topics.map(\.errorCode) == [39])
+        #expect(more.topics.map(\.errorCode) == [0])
     }
 
     @Test func `a new compaction lag must fit the one that the topic has`() async throws {
