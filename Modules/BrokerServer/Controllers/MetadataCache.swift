@@ -89,7 +89,13 @@ final class MetadataCache {
     /// Takes changes, and says what came of them.
     func apply(_ update: MetadataUpdate) -> Change {
         var change = Change()
-        for report in update.leaders { leaders.take(report) }
+        for report in update.leaders {
+            // Older copies may go on in lower terms, and nobody may remember the step-down.
+            if leaders.hasLostLeader(report.group), report.hasSteppedDown != true {
+                leaders.forget(report.group)
+            }
+            leaders.take(report)
+        }
         defer {
             if !change.frames.isEmpty { noteBrokers() }
             scheduleCheck()

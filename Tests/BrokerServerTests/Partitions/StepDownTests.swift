@@ -69,4 +69,15 @@ import Testing
         spreadReports(leader)
         #expect(leader.manual.broker.metadata.leader(of: group)?.node == own)
     }
+
+    @Test func `a leader that the controllers name ends a step-down of a later term`() throws {
+        let leader = try ManualLeader(isElected: false)
+        let (group, metadata) = (leader.replica.id, leader.manual.broker.metadata)
+        var report = LeaderReport(group: group, term: 9, node: leader.followers[0])
+        report.hasSteppedDown = true
+        spread([report], leader)
+        #expect(metadata.leader(of: group) == nil)
+        spread([LeaderReport(group: group, term: 4, node: leader.followers[1])], leader)
+        #expect(metadata.leader(of: group)?.node == leader.followers[1])
+    }
 }
