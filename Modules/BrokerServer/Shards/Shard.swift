@@ -424,12 +424,14 @@ extension Shard {
             guard var report = lastReport(partition.identity.group),
                 report.node == partition.identity.node
             else { continue }
-            let isKnown = report.hasSteppedDown == true
+            let (isKnown, own) = (report.hasSteppedDown == true, partition.leadership)
+            // The successor may be cut off from the controllers.
+            let follows = own.leader != .none && !own.isLeader
+            // The report of an older copy has too low a term to count.
+            let leadsAsOlderCopy = partition.isConfirmedLeader && own.term < report.term
             if partition.hasLongLackedLeader, again || !isKnown {
                 report.hasSteppedDown = true
-            } else if isKnown, partition.isConfirmedLeader, partition.leadership.term < report.term
-            {
-                // An older copy leads again. Its own report has too low a term to count.
+            } else if isKnown, follows || leadsAsOlderCopy {
                 report.hasSteppedDown = nil
             } else {
                 continue

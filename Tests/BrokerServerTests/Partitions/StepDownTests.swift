@@ -2,6 +2,7 @@ import InterBrokerProtocol
 import Metadata
 import Model
 import NIOCore
+import Raft
 import RaftHost
 import Testing
 
@@ -79,5 +80,23 @@ import Testing
         #expect(metadata.leader(of: group) == nil)
         spread([LeaderReport(group: group, term: 4, node: leader.followers[1])], leader)
         #expect(metadata.leader(of: group)?.node == leader.followers[1])
+    }
+
+    @Test func `a step-down is taken back for a successor that does not report`() throws {
+        let leader = try ManualLeader()
+        let (broker, group) = (leader.manual.broker, leader.replica.id)
+        spreadReports(leader)
+        var report = try #require(broker.metadata.report(about: group))
+        report.hasSteppedDown = true
+        spread([report], leader)
+        let news = Message(
+            type: .heartbeat,
+            to: leader.replica.nodeID,
+            from: leader.followers[0],
+            term: leader.replica.term + 1
+        )
+        broker.manager.receive([ReceivedMessage(group: group, message: news, chain: nil)])
+        #expect(spreadReports(leader).map(\.hasSteppedDown) == [nil])
+        #expect(spreadReports(leader).isEmpty)
     }
 }
