@@ -32,8 +32,15 @@ public struct LeaderTable: Equatable, Sendable {
             all.insert(report, at: position)
             return true
         }
-        guard report.isNewer(than: all[position]) else { return false }
+        let known = all[position]
+        guard report.isNewer(than: known) else { return false }
         all[position] = report
+        // A step-down repeats what its broker has heard back of the copies, which may be older.
+        if report.hasSteppedDown == true, report.term == known.term,
+            let lagging = known.lagging, lagging.revision > report.lagging?.revision ?? 0
+        {
+            all[position].lagging = lagging
+        }
         return true
     }
 

@@ -252,9 +252,12 @@ import Testing
         let info = try cluster.createTopic("orders", 1, [[1, 2, 3]]).partitions[0]
         var report = LeaderReport(group: info.group, term: 2, node: info.replicas[0].node)
         var leaders = LeaderTable()
-        leaders.take(report)
+        var later = report
+        later.lagging = LaggingCopies(revision: 1, nodes: [info.replicas[2].node])
+        leaders.take(later)
         report.hasSteppedDown = true
         leaders.take(report)
+        #expect(leaders.leader(of: info.group)?.lagging == later.lagging)
         let health = cluster.metadata.health(knowing: leaders)
         #expect(health.withoutLeader == 1 && health.underReplicated == 1)
         leaders.take(LeaderReport(group: info.group, term: 3, node: info.replicas[1].node))
