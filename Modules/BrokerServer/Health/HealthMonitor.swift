@@ -135,10 +135,9 @@ final class HealthMonitor {
             // A damaged replica has no leader, and neither has a new one at first. The controllers
             // know whether other replicas serve the partition.
             let leader = metadata.leader(of: partition.identity.group)?.node
-            return ClusterHealth.Partition(
-                hasLeader: leader != nil && leader != partition.identity.node,
-                isDamaged: replica.isSuspect
-            )
+            // A leader that has died cannot report that it leads no more.
+            let isLed = leader.map { $0 != partition.identity.node && metadata.isOnline($0.broker) }
+            return ClusterHealth.Partition(hasLeader: isLed == true, isDamaged: replica.isSuspect)
         }
         let isDamaged = replica.lacksEntries || replica.failsToRead || replica.isFirstStateDamaged
         guard partition.leadership.isLeader else {

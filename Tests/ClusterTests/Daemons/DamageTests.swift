@@ -60,6 +60,25 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a damaged broker does not rely on a leader that has died`() async throws {
+            try await TestCluster.run("deadleader") { cluster in
+                try await cluster.fill("three", 3, copies: 3)
+                let leader = try await cluster.partitionsInSync("three")[0].leader
+                let victim = cluster.broker(leader % 3 + 1)
+                try await eventually("the records in a segment") {
+                    LogDamage.isInSegment("three-record-102", in: victim.dataDirectory)
+                }
+                #expect(try await victim.stop() == .status(0))
+                try LogDamage.removePartitions(in: victim.dataDirectory)
+                cluster.broker(leader).send(SIGKILL)
+                try victim.start()
+                try await victim.waitUntilReady()
+                try await cluster.controllers[0].untilHealth("200", "2 brokers online")
+                try await cluster.untilStatus("1 without leader")
+                try await victim.untilHealth("503", #""partitions_without_leader":1"#)
+            }
+        }
+
         @Test func `a broker that cannot start says what helps, and that helps`() async throws {
             try await TestCluster.run("remedy") { cluster in
                 try await cluster.create("orders", partitions: 3)
