@@ -21,7 +21,7 @@ struct Bench: ToolCommand {
             With --acks none or leader, reading begins when all records can be read. If some are \
             still missing after --timeout, it warns. --mode consume reads all that the topic has, \
             for --duration seconds at most. The other options of the load are about writing, and \
-            it refuses --records and --rate.
+            it refuses --records, --rate and --suite.
             """
     )
 
@@ -71,8 +71,10 @@ struct Bench: ToolCommand {
             throw ValidationError("'\(topic)' is no topic name")
         }
         guard partitions >= 1 else { throw ValidationError("--partitions must be at least 1") }
-        for (name, value) in [("--records", load.records), ("--rate", load.rate)] {
-            guard mode == .consume, value != nil else { continue }
+        let ofWriting = [
+            ("--records", load.records != nil), ("--rate", load.rate != nil), ("--suite", suite),
+        ]
+        for (name, isGiven) in ofWriting where isGiven && mode == .consume {
             throw ValidationError("\(name) is about writing: leave it out with --mode consume")
         }
         for pid in pid where ProcessorTime.of(pid) == nil {

@@ -38,11 +38,12 @@ extension ClusterTests {
             #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
         }
 
-        @Test(arguments: ["--records", "--rate"])
+        @Test(arguments: ["--records=5", "--rate=5", "--suite"])
         func `a bench that only reads refuses limits of writing`(_ option: String) async throws {
-            let bench = try await run("bench", "$verb --mode consume \(option) 5 \(Self.nobody)")
+            let bench = try await run("bench", "$verb --mode consume \(option) \(Self.nobody)")
             #expect(bench.exit == .status(64), "\(bench.report)")
-            #expect(bench.errors.contains("\(option) is about writing"), "\(bench.report)")
+            let name = option.prefix { $0 != "=" }
+            #expect(bench.errors.contains("\(name) is about writing"), "\(bench.report)")
         }
 
         @Test func `the check of settings names the file with a wrong network`() async throws {
