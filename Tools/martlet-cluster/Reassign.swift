@@ -232,7 +232,12 @@ struct Reassign: ToolCommand {
                     let now = progress(state, inSync: inSync) + absence(state, cluster)
                     if now != said[name] { print(now) }
                     said[name] = now
-                    left.append(move)
+                    let goesBack = move.brokers == nil && isSurveyed && found.leader >= 0
+                    if goesBack, let failure = lackOfWayBack(state, cluster) {
+                        failures.append((name, failure))
+                    } else {
+                        left.append(move)
+                    }
                 case .unclear: left.append(move)
                 case .finished: print("\(name) is on brokers \(Words.list(found.replicas))")
                 case .overruled: failures.append((name, overruled(name, found)))
@@ -290,13 +295,37 @@ struct Reassign: ToolCommand {
         )
     }
 
+    /// Why a cancellation would wait for ever: the move only fills copies where they were, as after
+    /// a recovery, and half of their brokers or more are away.
+    private static func lackOfWayBack(
+        _ move: ReassignmentDescription,
+        _ cluster: ClusterDescription
+    ) -> ToolFailure? {
+        let away = absentTargets(move, cluster)
+        guard move.adding.isEmpty, move.removing.isEmpty, away.count * 2 >= move.replicas.count
+        else { return nil }
+        return ToolFailure(
+            .refused,
+            "\(move.partition) has nothing to go back to: its copies wait for broker "
+                + Words.list(away),
+            advice: "Start these brokers, with empty disks if need be, or choose others with --to."
+        )
+    }
+
+    private static func absentTargets(
+        _ move: ReassignmentDescription,
+        _ cluster: ClusterDescription
+    ) -> [Int32] {
+        let online: [Int32] = cluster.brokers.map(\.id) + cluster.unreachedBrokers
+        return move.replicas.filter { !move.removing.contains($0) && !online.contains($0) }
+    }
+
     /// Names the brokers of a move's target that are away; else it would look like a long copying.
     private static func absence(
         _ move: ReassignmentDescription,
         _ cluster: ClusterDescription
     ) -> String {
-        let online: [Int32] = cluster.brokers.map(\.id) + cluster.unreachedBrokers
-        let away = move.replicas.filter { !move.removing.contains($0) && !online.contains($0) }
+        let away = absentTargets(move, cluster)
         return away.isEmpty ? "" : "; broker \(Words.list(away)) is away"
     }
 

@@ -84,6 +84,8 @@ extension ClusterTests {
                 #expect(recovered.output.contains("group 'ahead' is at offset \(1 << 40)"))
                 _ = try await load.untilWritten(after: monotonicMilliseconds())
                 try await Self.requireSetBack(by: recovered.output, cluster)
+                let undo = try await cluster.attempt("cluster", "reassign orders/0 --cancel")
+                #expect(undo.errors.contains("has nothing to go back to"), "\(undo.report)")
                 let back = try #require(homes.first { $0 != last })
                 try await Self.requireNoVote(of: back, besides: last, cluster)
                 let living = [last] + (1...5).filter { !homes.contains($0) }
