@@ -71,7 +71,7 @@ public struct LeaderTable: Equatable, Sendable {
     /// Whether any group has lost its leader in that way.
     public var hasLostLeaders: Bool { all.contains { $0.hasSteppedDown == true } }
 
-    /// Forgets a group, because it was deleted.
+    /// Forgets a group, because it was deleted or its report is no longer true.
     public mutating func forget(_ group: RaftGroupID) {
         let position = all.firstPosition { $0.group >= group }
         if position < all.count, all[position].group == group { all.remove(at: position) }
