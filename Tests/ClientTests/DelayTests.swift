@@ -55,6 +55,8 @@ extension ClientTests {
             let list = try await martlet("delayed", "list", topic).output
             #expect(list.contains("order-7") && list.hasSuffix("3 delayed, 1 prepared, 0 dead\n"))
             let id = String(try #require(list.firstMatch(of: /(\d+) +delayed\s/)).1)
+            let json = try await martlet("delayed", "list", topic, "--json").output
+            #expect(json.filter { !$0.isWhitespace }.contains(#""id_text":"\#(id)""#))
             #expect(try await martlet("delayed", "cancel", "\(topic)/0", id).isSuccess)
             #expect(try await !martlet("delayed", "cancel", "\(topic)/0", id).isSuccess)
             let byKey = try await martlet("delayed", "cancel", topic, "--key", "b")

@@ -60,6 +60,8 @@ struct List: ToolCommand {
     private struct Row: Encodable, Sendable {
         let partition: Int32
         let id: Int64
+        /// The id for jq and JavaScript, which round large numbers to the id of a neighbour.
+        let idText: String
         let state: String
         let dueMs: Int64
         let bytes: Int
@@ -71,7 +73,7 @@ struct List: ToolCommand {
             (partition, id, state) = (name.partition, message.id, message.state.rawValue)
             (dueMs, bytes, self.name) = (message.due, message.size, message.name)
             key = message.key.map { String(decoding: $0, as: UTF8.self) }
-            isUnreadable = message.isUnreadable
+            (idText, isUnreadable) = (String(message.id), message.isUnreadable)
         }
 
         /// The start of the key; a table escapes what a terminal would obey.
