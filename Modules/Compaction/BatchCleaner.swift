@@ -167,6 +167,8 @@ extension BatchCleaner {
             }
             state.learnt = (state.learnt?.first ?? header.baseOffset, offset)
         }
+        // Its last offsets may be empty: records that are held back leave theirs so.
+        state.learnt?.last = header.lastOffset
         return true
     }
 }

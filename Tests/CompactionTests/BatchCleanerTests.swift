@@ -283,6 +283,21 @@ struct StoredLog {
         #expect(try log.table() == ["y": "new", "z": "3"])
     }
 
+    @Test func `a deletion goes although the last offsets of its batch are empty`() throws {
+        var log = StoredLog()
+        try log.append([("x", "old")])
+        try log.append([("x", nil)])
+        var header = try #require(RecordBatchHeader(log.batches[1]))
+        header.lastOffsetDelta += 1
+        log.batches[1] = header.batch(of: Array(log.batches[1][RecordBatchHeader.size...]))
+        log.nextOffset += 1
+        _ = try log.clean(deleteRetention: 100)
+        #expect(try log.read().map(\.offset) == [1])
+        try log.append([("y", "1")])
+        _ = try log.clean(dirty: 1, now: 100)
+        #expect(try log.read().map(\.key) == ["y"])
+    }
+
     @Test func `a single batch has room for all of its keys`() throws {
         var log = StoredLog()
         try log.append([("x", "old"), ("y", "old")])
