@@ -11,6 +11,7 @@ extension ClusterTests {
             try await TestCluster.run("verbs-no-leader", shape) { cluster in
                 let lost = 2
                 try await fill(cluster, brokers: [1, lost, 3])
+                try await cluster.succeed("group", "reset q a --share --to earliest --yes")
                 cluster.broker(lost).send(SIGKILL)
                 try await eventually("the leader is known to be gone", within: .seconds(60)) {
                     try await cluster.attempt("delayed", "list a/1 --timeout 1")
@@ -80,6 +81,7 @@ extension ClusterTests {
             for (verb, words) in [
                 ("produce", "a --partition 1"), ("consume", "a -p 1 --exit"),
                 ("topic", "trim a --before end"), ("group", "reset g a --to latest --yes"),
+                ("group", "describe q --export"),
             ] {
                 // At first the group's coordinator may be missing, or a broker may lag behind.
                 try await eventually("\(verb) ends with 1", within: .seconds(60)) {
