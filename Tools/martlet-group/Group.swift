@@ -116,7 +116,7 @@ struct Delete: ToolCommand {
                     if case .refused(.groupIDNotFound, _) = error, ifExists {
                         print("group '\(printable(name))' does not exist")
                     } else {
-                        failures.append((name, error))
+                        failures.append((name, await cause(of: error, name, client)))
                     }
                 }
             }
@@ -125,6 +125,31 @@ struct Delete: ToolCommand {
             }
             if let (name, error) = failures.first { throw error.ofGroup(name) }
         }
+    }
+
+    /// The same error, or one that names the partition in which a share group cannot be deleted.
+    ///
+    /// The coordinator waits some seconds for a leader, which may be longer than `--timeout`.
+    /// Then it calls itself unavailable, so that clients ask again.
+    private func cause(
+        of error: KafkaClientError,
+        _ name: String,
+        _ client: ClusterClient
+    ) async -> KafkaClientError {
+        switch error {
+        case .timedOut, .refused(.coordinatorNotAvailable, _): break
+        default: return error
+        }
+        let named = topic.isEmpty ? nil : Array(Set(topic.map(\.topic)))
+        let topics = (try? await client.describe(topics: named).topics) ?? []
+        let leaderless = topics.flatMap { topic in
+            topic.partitions.filter { $0.leader < 0 }.map { PartitionName(topic.name, $0.id) }
+        }
+        guard !leaderless.isEmpty,
+            let silent = try? await client.shareOffsetsAndGaps(ofGroup: name).silent,
+            let first = leaderless.first(where: silent.contains)
+        else { return error }
+        return .refused(.leaderNotAvailable, message: "not finished: \(first) has no leader")
     }
 
     /// Deletes what one group has committed for the topics; gives what was refused.

@@ -81,7 +81,8 @@ extension ClusterTests {
             for (verb, words) in [
                 ("produce", "a --partition 1"), ("consume", "a -p 1 --exit"),
                 ("topic", "trim a --before end"), ("group", "reset g a --to latest --yes"),
-                ("group", "describe q --export"),
+                ("group", "describe q --export"), ("group", "delete q --topic a"),
+                ("group", "delete q"),
             ] {
                 // At first the group's coordinator may be missing, or a broker may lag behind.
                 try await eventually("\(verb) ends with 1", within: .seconds(60)) {
