@@ -99,9 +99,11 @@ final class ShareOffsets {
         }
         guard let leader = broker.leaders.leader(of: question.group)?.node.broker else {
             // No election can help, and a view of the whole cluster would time out for this one.
+            // A step-down is reported only after an election has had its time.
             let metadata = broker.metadata
             if question.action == .describe, let info = metadata.partition(of: question.group),
                 !metadata.canHaveLeader(info)
+                    || metadata.report(about: question.group)?.hasSteppedDown == true
             {
                 return completion(ShareOffsetAnswer(.leaderNotAvailable))
             }

@@ -59,6 +59,20 @@ import Testing
         #expect(spreadReports(leader).isEmpty)
     }
 
+    @Test func `a share group is described at once after a step-down`() throws {
+        let leader = try ManualLeader(isElected: false)
+        let (broker, group) = (leader.manual.broker, leader.replica.id)
+        var report = LeaderReport(group: group, term: 9, node: leader.followers[0])
+        report.hasSteppedDown = true
+        spread([report], leader)
+        let info = try #require(broker.metadata.partition(of: group))
+        try #require(broker.metadata.canHaveLeader(info))
+        let question = ShareOffsetQuestion(group: group, shareGroup: "g", action: .describe)
+        var errors: [KafkaError] = []
+        broker.shareOffsets.ask([question]) { errors = $0.map(\.error) }
+        #expect(errors == [.leaderNotAvailable])
+    }
+
     @Test func `an older copy that leads again takes its step-down back`() throws {
         let leader = try ManualLeader()
         let (group, own) = (leader.replica.id, leader.replica.nodeID)
