@@ -241,6 +241,12 @@ extension KafkaRequest {
         guard allows(.write, .topic(target)) else {
             return (.topicAuthorizationFailed, "\(key) needs the right to write to that topic.")
         }
+        // An earlier release may have created it; otherwise the letters would wait for ever.
+        if target == TopicName.clusterMetadata.text,
+            connection.broker.metadata.topic(named: target) == nil
+        {
+            return (.invalidConfig, "\(key) cannot be \(target): no topic can get this name.")
+        }
         return nil
     }
 }
