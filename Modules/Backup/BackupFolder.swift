@@ -54,6 +54,8 @@ public struct BackupFolder: Sendable {
     }
 
     /// Creates a directory and those above it as far as they are missing, so that their names last.
+    ///
+    /// After a failure, those that it has made are removed again.
     @discardableResult
     func create(_ directory: String) throws(DiskError) -> [String] {
         var created: [String] = []
@@ -62,9 +64,14 @@ public struct BackupFolder: Sendable {
             let parent = made.isEmpty ? "/" : made
             made += "/\(part)"
             guard !files.leadsToDirectory(made) else { continue }
-            try files.makeDirectory(made)
-            try files.syncDirectory(parent)
-            created.append(made)
+            do throws(DiskError) {
+                try files.makeDirectory(made)
+                created.append(made)
+                try files.syncDirectory(parent)
+            } catch {
+                removeIfEmpty(created)
+                throw error
+            }
         }
         return created
     }

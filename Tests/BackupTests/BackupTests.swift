@@ -262,6 +262,17 @@ import Testing
         #expect(try folder.create().isEmpty)
     }
 
+    @Test(arguments: [DiskError.Operation.makeDirectory, .syncDirectory])
+    func `a folder that cannot be made leaves no new one`(failing: DiskError.Operation) throws {
+        let files = MemoryFiles()
+        try files.makeDirectory("/old")
+        files.fail(failing, skip: 1)
+        #expect(throws: BackupError.self) {
+            try BackupFolder("/old/year/day", files: files).create()
+        }
+        #expect(try files.list("/old").isEmpty)
+    }
+
     @Test func `a full disk ends the run, and what was whole stays`() throws {
         let files = MemoryFiles()
         let (folder, manifest) = try Self.make(files, batches: 2)
