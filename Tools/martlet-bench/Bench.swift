@@ -19,9 +19,10 @@ struct Bench: ToolCommand {
             record at a time. If records fail, it prints what it has measured and ends with 1.
 
             With --acks none or leader, reading begins when all records can be read. If some are \
-            still missing after --timeout, it warns. --mode consume reads all that the topic has, \
-            for --duration seconds at most. The other options of the load are about writing, and \
-            it refuses --records, --rate and --suite.
+            still missing after --timeout, it warns. If all are, it ends with 1, also with --mode \
+            produce. --mode consume reads all that the topic has, for --duration seconds at most. \
+            The other options of the load are about writing, and it refuses --records, --rate and \
+            --suite.
             """
     )
 
@@ -145,7 +146,7 @@ struct Bench: ToolCommand {
             var figures = try await run.run(client)
             figures.daemonCPUSeconds = ProcessorTime.of(pid) - before
             results.append(.produce(title, options, figures))
-            if mode == .both, options.acks.value != .all, let starts {
+            if options.acks.value != .all, let starts {
                 try await waitForRecords(figures.records, behind: starts, client)
             }
         }
@@ -157,6 +158,8 @@ struct Bench: ToolCommand {
     }
 
     /// Waits until readers can see what was written: only with acks=all is that so at once.
+    ///
+    /// If nothing is to be read, one record is enough: it shows that the topic takes the load.
     private func waitForRecords(
         _ count: Int,
         behind starts: [PartitionName: Int64],
@@ -168,8 +171,15 @@ struct Bench: ToolCommand {
             for (name, start) in starts {
                 arrived += Int(try await client.offset(of: name, at: .latest) - start)
             }
-            guard arrived < count else { return }
+            guard arrived < count, mode == .both || arrived == 0 else { return }
             guard ContinuousClock.now < deadline else {
+                guard arrived > 0 else {
+                    throw ToolFailure(
+                        .refused,
+                        "no record has arrived after \(Words.seconds(cluster.timeout))",
+                        advice: "With --acks all, the cluster tells why."
+                    )
+                }
                 return Terminal.say(
                     "martlet bench: warning: \(Words.count(count - arrived, "record")) cannot be "
                         + "read after \(Words.seconds(cluster.timeout)); --acks all tells why"

@@ -199,12 +199,17 @@ extension ClusterTests {
             }
         }
 
-        @Test func `bench warns of a record that was refused without an answer`() async throws {
+        @Test func `a bench of which nothing arrives ends with 1`() async throws {
             try await run("bench-unanswered") { cluster in
                 try await cluster.succeed("topic", "create b --config max.message.bytes=20000")
-                let load = "--topic b --acks none --records 1 --record-size 30000 --timeout 5"
-                let lost = try await cluster.attempt("bench", load)
-                #expect(lost.errors.contains("1 record cannot be read"), "\(lost.report)")
+                let load = "--topic b --acks none --records 1 --timeout 5"
+                for mode in ["both", "produce"] {
+                    let words = "\(load) --mode \(mode) --record-size 30000"
+                    let lost = try await cluster.attempt("bench", words)
+                    #expect(lost.exit == .status(1), "\(lost.report)")
+                    #expect(lost.errors.contains("no record has arrived"), "\(lost.report)")
+                }
+                try await cluster.succeed("bench", "\(load) --mode produce")
             }
         }
 
