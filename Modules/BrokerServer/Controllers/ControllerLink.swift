@@ -401,7 +401,12 @@ public actor ControllerLink {
                             controller.id, found.certificates.map { .success($0) } ?? .failure(old)
                         )
                     } catch {
-                        return (controller.id, .failure(Refusal(error.description)))
+                        var text = error.description
+                        // The fixed words of this error call every daemon a broker.
+                        if case .connectFailed(let address, let reason) = error {
+                            text = "failed to connect to controller \(address): \(reason)"
+                        }
+                        return (controller.id, .failure(Refusal(text)))
                     }
                 }
             }

@@ -148,6 +148,17 @@ import Testing
         }
     }
 
+    @Test func `a controller that is asked for certificates is not called a broker`() async throws {
+        let machine = try await Machine()
+        let link = machine.link(Controllers.Seen()) {
+            $0.controllers = [InterBrokerTarget(id: 9, address: "gone:9190")]
+        }
+        let answer = try #require(await link.certificates().first)
+        let refusal = #expect(throws: Refusal.self) { try answer.certificates.get() }
+        #expect(refusal?.error == "failed to connect to controller gone:9190: connection refused")
+        try await machine.stop()
+    }
+
     @Test func `the controllers of the metadata are asked when those of the settings are gone`()
         async throws
     {
