@@ -178,6 +178,9 @@ extension ShareLeader {
             return
         }
         guard !reading.contains(group), let deliveries = table.groups[group] else { return }
+        // Each tick asks this for every group that waits, and the rules take long to look up.
+        let end = partition?.highWatermark.rawValue ?? 0
+        if deliveries.runs.isEmpty, deliveries.end >= end { return }
         let rules = rules(of: group)
         guard deliveries.next(below: logEnd(rules), rules, service.now) != nil else { return }
         waiting[group]?.removeFirst()
