@@ -241,8 +241,16 @@ struct BrokerTracker {
 
     /// Notes that a broker does not run a replica any more.
     mutating func stopped(_ replica: ReplicaReference) {
-        entries[replica.node.broker]?.hosted?.removeAll { $0 == replica }
-        entries[replica.node.broker]?.hostedBefore?.removeAll { $0 == replica }
+        // The lists are sorted; a large topic would go through them once for each partition.
+        func remove(from list: inout [ReplicaReference]?) {
+            guard let place = list?.firstPosition(where: { $0 >= replica }), place != list?.count,
+                list?[place] == replica
+            else { return }
+            list?.remove(at: place)
+        }
+        guard let place = entries.index(forKey: replica.node.broker) else { return }
+        remove(from: &entries.values[place].hosted)
+        remove(from: &entries.values[place].hostedBefore)
     }
 
     /// The replicas that a broker has reported.

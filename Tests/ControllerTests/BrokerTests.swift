@@ -95,6 +95,18 @@ import Testing
         #expect(tracker.silent(in: metadata, at: .seconds(17)).map(\.broker) == [2, 3])
     }
 
+    @Test func `a replica that has stopped leaves both lists, and no other one does`() {
+        func replicas(_ groups: [RaftGroupID]) -> [ReplicaReference] {
+            groups.map { ReplicaReference(group: $0, node: NodeID(owner: 1, incarnation: 1)) }
+        }
+        var tracker = BrokerTracker(silence: .seconds(3), now: .zero)
+        tracker.report(replicas([1005, 1001, 1003]), of: 1)
+        tracker.report(replicas([1007, 1003, 1005]), of: 1)
+        for replica in replicas([1002, 1003, 1007, 1009]) { tracker.stopped(replica) }
+        #expect(tracker.report(of: 1)?.hosted == replicas([1005]))
+        #expect(tracker.report(of: 1)?.before == replicas([1001, 1005]))
+    }
+
     @Test func `a broker that is silent for three seconds is offline until it is heard again`()
         async throws
     {
