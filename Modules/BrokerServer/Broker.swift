@@ -290,7 +290,7 @@ extension Broker {
             shard.shared.limits.troubles.end(.olderControllers)
         }
         metrics.metadataVersion.set(Int(clamping: metadata.version.rawValue))
-        shard.follow(deletedTopics: change.deletedTopics)
+        shard.follow(change)
     }
 
     /// Says when the metadata have to be pulled; for the controller link alone.

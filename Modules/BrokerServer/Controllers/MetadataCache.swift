@@ -56,6 +56,18 @@ final class MetadataCache {
         var deletedUsers: Set<String> = []
         /// What is new since the version that was held, in order.
         var frames: [MetadataFrame] = []
+        /// The names of topics that came, went or have other settings; nil if any topic may have.
+        var configuredTopics: Set<String>? = []
+
+        fileprivate mutating func noteSettings(_ effect: Effect) {
+            switch effect {
+            case .topicCreated(let name, _), .topicConfigured(let name, _):
+                configuredTopics?.insert(name.text)
+            case .topicDeleted(let topic): configuredTopics?.insert(topic.name.text)
+            case .brokerConfigsChanged: configuredTopics = nil
+            default: break
+            }
+        }
     }
 
     /// Takes what this broker knew when it ran last.
@@ -105,6 +117,7 @@ final class MetadataCache {
             if full.metadata.version >= cluster.version {
                 change.deletedTopics = replace(with: full.metadata)
                 change.frames = [.snapshot(full.text, at: cluster.version)]
+                change.configuredTopics = nil
             }
             isConfirmed = true
             return change
@@ -118,6 +131,7 @@ final class MetadataCache {
         for (version, command, text) in update.commands where version > cluster.version {
             change.frames.append(.command(text, at: version, after: cluster.version))
             let effects = cluster.apply(command, at: version)
+            for effect in effects { change.noteSettings(effect) }
             for case .userRemoved(let name) in effects { change.deletedUsers.insert(name) }
             for case .topicDeleted(let topic) in effects {
                 forgetLeaders(of: topic)

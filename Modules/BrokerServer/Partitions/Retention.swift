@@ -78,7 +78,7 @@ struct Retention: Equatable, Sendable {
     /// Follows other settings from now on.
     mutating func follow(_ configs: TopicConfigs, place: UInt64) {
         let stateBytes = stateBytes
-        // Asked of all partitions whenever the metadata change: most have no settings.
+        // May be asked of all partitions at once: most have no settings.
         self = configs.entries.isEmpty ? Self.common : Retention(configs, place: place)
         self.stateBytes = stateBytes
     }

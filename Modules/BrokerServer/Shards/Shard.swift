@@ -218,12 +218,13 @@ extension Shard {
     func take(_ metadata: ClusterMetadata) { shared.metadata = metadata }
 
     /// Follows metadata that have changed.
-    ///
-    /// - Parameter deletedTopics: the names of topics that exist no more.
-    func follow(deletedTopics: [String]) {
-        if !deletedTopics.isEmpty { coordinator.topicsDeleted(deletedTopics) }
+    func follow(_ change: MetadataCache.Change) {
+        if !change.deletedTopics.isEmpty { coordinator.topicsDeleted(change.deletedTopics) }
         stopGivenUpReplicas()
-        for partition in table.all { configure(partition) }
+        let topics = change.configuredTopics
+        for partition in table.all where topics?.contains(partition.topic) ?? true {
+            configure(partition)
+        }
         reassigner.lookAtAll()
         lookAtInternalTopics()
     }
