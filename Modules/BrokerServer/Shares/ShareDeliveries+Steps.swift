@@ -272,6 +272,19 @@ extension ShareDeliveries {
         return step
     }
 
+    /// The uptime from which a lock has to be ended or a dead letter written; the largest if never.
+    var nextWork: Int64 {
+        var time = Int64.max
+        for run in runs {
+            switch run.state {
+            case .dead: return .min
+            case .locked(let lock): time = min(time, lock.end)
+            case .waiting, .done: break
+            }
+        }
+        return time
+    }
+
     /// Ends the locks whose time is over.
     func expire(_ rules: ShareRules, _ now: ShareTime) -> ShareStep {
         var step = ShareStep()

@@ -188,6 +188,7 @@ extension ShareLeader {
             return run.with(.locked(lock))
         }
         table.groups[group]?.apply(begun)
+        restsUntil[group] = nil
     }
 
     /// Frees records of which their member will never hear, without counting a try.

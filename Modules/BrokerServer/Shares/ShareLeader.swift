@@ -25,6 +25,10 @@ final class ShareLeader {
     var firstEnds: [String: Int64] = [:]
     /// The uptime before which a group writes no dead letters; the largest one while it does.
     var nextLetters: [String: Int64] = [:]
+    /// The uptime before which `tick` has nothing to do for a group, unless its runs change.
+    ///
+    /// Each of 200 groups may leave 20,000 runs behind, in every partition.
+    var restsUntil: [String: Int64] = [:]
     var search = ShareRoomSearch()
     /// The fetches that wait for records, by group, the oldest first.
     private var waiting: [String: [ShareFetchID]] = [:]
@@ -58,9 +62,11 @@ final class ShareLeader {
     func tick(_ now: ShareTime) {
         guard partition?.knowsSettings == true else { return }
         for group in table.groups.keys.filter({ table.groups[$0]?.runs.isEmpty == false }) {
+            guard restsUntil[group] ?? .min <= now.uptime else { continue }
             let step = table.groups[group]?.expire(rules(of: group), now)
             if let step, !step.changes.isEmpty { take(step, of: group) { _ in } }
             writeDeadLetters(of: group)
+            restsUntil[group] = nextLetters[group] == nil ? table.groups[group]?.nextWork : nil
         }
         for group in preferringNew where table.groups[group] == nil { preferringNew.remove(group) }
         offer()
@@ -86,6 +92,7 @@ extension ShareLeader {
         let note = ShareNote(group: group, content: content)
         guard log.write(note, completion: completion) else { return false }
         table.apply(note, logStart: partition.history.start.rawValue)
+        restsUntil[group] = nil
         return true
     }
 
@@ -100,6 +107,7 @@ extension ShareLeader {
         completion: @escaping (KafkaError) -> Void
     ) -> Bool {
         table.groups[group]?.apply(step.renewals)
+        if !step.renewals.isEmpty { restsUntil[group] = nil }
         guard !step.changes.isEmpty else {
             log.confirmLeader(completion: completion)
             return true

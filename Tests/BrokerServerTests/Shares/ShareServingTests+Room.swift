@@ -77,6 +77,23 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a group without locks costs no regular work until it gets some`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch(["a", "b"]))
+        let member = try await ShareMember("1", broker)
+        func rest() async throws -> Int64? {
+            try await broker.reference.run {
+                $0.shard.table.partition("t", 0)?.leadShares()?.restsUntil["g"]
+            }
+        }
+        #expect(try await member.fetch() == ["ax1", "bx1"])
+        #expect(try await member.say(.init(0, .release), .init(1, .accept)) == KafkaError.none)
+        try await eventually { try await rest() == Int64.max }
+        #expect(try await member.fetch() == ["ax2"])
+        try await eventually { try await (rest() ?? Int64.max) < Int64.max / 2 }
+        try await broker.stop()
+    }
+
     @Test func `fetch sessions that fill their room keep no member out`() async throws {
         let memoryMax = 4 << 20
         let (broker, client) = try await start(change: { $0.limits.memoryMax = memoryMax })
