@@ -6,7 +6,7 @@ import Security
 
 /// SaslHandshake and SaslAuthenticate: how clients log in.
 ///
-/// - Source: KIP-152, and KIP-368 for logging in again.
+/// - Source: KIP-43 for bare messages, KIP-152, and KIP-368 for logging in again.
 enum SaslHandlers {
     /// SaslHandshake: the client chooses how it logs in.
     static func handshake(
@@ -20,8 +20,8 @@ enum SaslHandlers {
         response.mechanisms = connection.listener.mechanisms.map(\.rawValue)
         let chosen = SaslMechanism(rawValue: body.mechanism)
         if let login = connection.login {
-            if request.version == 0 {
-                // Version 0 goes on with bare SASL messages; no client of today needs it.
+            if request.version == 0, login.hasLoggedIn {
+                // Logging in again came after bare messages, and is not done with them.
                 response.errorCode = KafkaError.unsupportedVersion.rawValue
             } else if let chosen, connection.listener.mechanisms.contains(chosen) {
                 // Without metadata each password would be called wrong, and clients give up then.
@@ -29,6 +29,7 @@ enum SaslHandlers {
                     return request.close(.noCluster)
                 }
                 login.step = .begun(chosen)
+                login.isBare = request.version == 0
                 login.mayHaveOldUsers = !broker.metadata.isConfirmed
             } else {
                 response.errorCode = KafkaError.unsupportedSaslMechanism.rawValue
@@ -208,6 +209,11 @@ private struct LoginAttempt {
     // MARK: Answers
 
     private func answer(_ message: [UInt8], lifetime: Int64 = 0) {
+        if login.isBare {
+            var bytes = ByteBuffer(integer: Int32(clamping: message.count))
+            bytes.writeBytes(message)
+            return request.answer(KafkaResponse(head: bytes))
+        }
         var response = SaslAuthenticateResponse()
         response.authBytes = ByteBuffer(bytes: message)
         response.sessionLifetimeMs = lifetime
@@ -260,7 +266,8 @@ private struct LoginAttempt {
             FailedLogin(mechanism: mechanism, user: name, reason: reason)
         )
         request.connection.holdBack(behind: request)
-        let isSilent = told == Self.wrong && doubtsWrongPassword
+        // A bare message cannot carry an error.
+        let isSilent = login.isBare || (told == Self.wrong && doubtsWrongPassword)
         let bound = NIOLoopBound((request, broker), eventLoop: broker.eventLoop)
         broker.eventLoop.scheduleTask(in: Self.failureDelay) {
             let (request, broker) = bound.value

@@ -23,6 +23,10 @@ final class ConnectionLogin {
     }
 
     var step = Step.waiting
+    /// Whether the messages of this login have only a size before them, and no header.
+    ///
+    /// A client asks for that with version 0 of SaslHandshake.
+    var isBare = false
     /// Whether the broker had not yet heard a controller when this login began.
     var mayHaveOldUsers = false
     /// Whether the client has logged in before; it may be doing so again.
@@ -43,6 +47,23 @@ final class ConnectionLogin {
 
     /// The largest request before the login, whatever its API.
     static func requestBytesMax(_ key: Int16) -> Int { KafkaFrameSplitter.smallBytesMax }
+
+    /// The next request of a client that has not logged in yet, or nil until more bytes arrive.
+    ///
+    /// A bare message becomes a SaslAuthenticate request, so that the same limits hold for it.
+    func nextRequest(
+        from splitter: inout KafkaFrameSplitter
+    ) throws(KafkaFrameError) -> ByteBuffer? {
+        let frame = try splitter.next(hasHeader: !isBare, requestBytesMax: Self.requestBytesMax)
+        guard isBare, let frame else { return frame }
+        var writer = KafkaWriter()
+        let key = ApiKey.saslAuthenticate.rawValue
+        RequestHeader(apiKey: key, apiVersion: 0, correlationID: 0, clientID: "").write(to: &writer)
+        var request = SaslAuthenticateRequest()
+        request.authBytes = frame
+        request.write(to: &writer, version: 0)
+        return writer.buffer
+    }
 
     /// Why a request is not answered now; nil if it is.
     func refusal(of api: ApiKey, at now: NIODeadline) -> KafkaCloseReason? {

@@ -218,10 +218,10 @@ extension KafkaConnection {
             do {
                 var frame = next
                 if frame == nil {
-                    frame = try splitter.next(
-                        requestBytesMax: isLoggingIn
-                            ? ConnectionLogin.requestBytesMax : KafkaRequests.requestBytesMax
-                    )
+                    frame =
+                        try isLoggingIn
+                        ? login?.nextRequest(from: &splitter)
+                        : splitter.next(requestBytesMax: KafkaRequests.requestBytesMax)
                 } else {
                     next = nil
                 }

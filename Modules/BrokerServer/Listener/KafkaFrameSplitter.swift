@@ -78,14 +78,16 @@ public struct KafkaFrameSplitter: Sendable {
     ///
     /// `requestBytesMax` gives the largest request of an API by its key, where that is less than
     /// the limit of all frames; it is asked when the first bytes of a frame above 64 KiB are there.
+    /// A frame without a header, such as a bare message of a login, may be empty.
     public mutating func next(
+        hasHeader: Bool = true,
         requestBytesMax: ((Int16) -> Int)? = nil
     ) throws(KafkaFrameError) -> ByteBuffer? {
         if partialSize > 0 { return fillPartial() }
         guard let size = rest.getInteger(at: rest.readerIndex, as: Int32.self) else { return nil }
         guard size >= 0 else { throw .sizeNegative(size) }
         guard Int(size) <= limit else { throw .sizeOverLimit(Int(size), limit: limit) }
-        guard Int(size) >= Self.frameBytesMin else { throw .tooShort(Int(size)) }
+        guard Int(size) >= Self.frameBytesMin || !hasHeader else { throw .tooShort(Int(size)) }
         if let requestBytesMax, Int(size) > Self.smallBytesMax {
             guard let key = rest.getInteger(at: rest.readerIndex + 4, as: Int16.self) else {
                 return nil

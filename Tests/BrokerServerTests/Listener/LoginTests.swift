@@ -226,9 +226,6 @@ struct LoginTests {
             #expect(answer.errorCode == KafkaError.unsupportedSaslMechanism.rawValue)
             #expect(answer.mechanisms == ["SCRAM-SHA-512"])
         }
-        let old = SaslHandshakeRequest()
-        let refusal = try await client.call(.saslHandshake, 0, old, SaslHandshakeResponse.self)
-        #expect(refusal.errorCode == KafkaError.unsupportedVersion.rawValue)
         #expect(try await client.logIn("bob", nil, .scramSHA512).errorCode == 0)
         // Where nobody logs in, that is said.
         let open = try await scene.broker.client()

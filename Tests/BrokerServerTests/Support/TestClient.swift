@@ -124,7 +124,7 @@ private final class AnswerCollector: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         splitter.append(unwrapInboundIn(data))
         do {
-            while let frame = try splitter.next() {
+            while let frame = try splitter.next(hasHeader: false) {
                 if waiting.isEmpty { return context.close(promise: nil) }
                 waiting.removeFirst().succeed(frame)
             }
