@@ -54,7 +54,7 @@ struct BackUp: ToolCommand {
     func perform() async throws {
         let folder = BackupFolder(to)
         do {
-            let created = try folder.create()
+            let created = try Self.create(folder)
             let lock = try folder.lock()
             defer {
                 // An empty folder with today's name would pass for today's backup.
@@ -84,6 +84,17 @@ struct BackUp: ToolCommand {
                 .refused,
                 error.isOccupied ? "another backup is writing to '\(to)'" : "\(error)",
                 advice: error.isOccupied ? nil : Self.advice(on: error)
+            )
+        }
+    }
+
+    /// Nothing was copied if this fails, and the same command would fail again.
+    private static func create(_ folder: BackupFolder) throws -> [String] {
+        do { return try folder.create() } catch {
+            throw ToolFailure(
+                .refused,
+                "cannot make the folder: \(error)",
+                advice: "Nothing was copied. Check the path of --to, its rights and its disk."
             )
         }
     }

@@ -140,6 +140,8 @@ extension ClusterTests {
             let folder = "\(cluster.directory)/nightly"
             try await cluster.succeed("group", "reset billing orders --to 2 --yes")
             try await cluster.succeed("backup", "orders --to \(folder)")
+            let unmade = try await cluster.attempt("backup", "orders --to \(folder)/manifest.json")
+            #expect(unmade.exit == .status(1) && unmade.errors.contains("Nothing was copied."))
             try await cluster.succeed("produce", "orders", input: "d\n")
             let obstacle = "\(folder)/topics/orders/0/00000000000000000003.log.part"
             try #require(mkdir(obstacle, 0o700) == 0)
