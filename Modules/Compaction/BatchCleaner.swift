@@ -167,7 +167,7 @@ extension BatchCleaner {
             }
             state.learnt = (state.learnt?.first ?? header.baseOffset, offset)
         }
-        // Its last offsets may be empty: records that are held back leave theirs so.
+        // The last offsets of the batch may have no records, because these were held back.
         state.learnt?.last = header.lastOffset
         return true
     }

@@ -21,7 +21,7 @@ enum SaslHandlers {
         let chosen = SaslMechanism(rawValue: body.mechanism)
         if let login = connection.login {
             if request.version == 0, login.hasLoggedIn {
-                // Logging in again came after bare messages, and is not done with them.
+                // A client that logs in again needs version 1 (KIP-368).
                 response.errorCode = KafkaError.unsupportedVersion.rawValue
             } else if let chosen, connection.listener.mechanisms.contains(chosen) {
                 // Without metadata each password would be called wrong, and clients give up then.
