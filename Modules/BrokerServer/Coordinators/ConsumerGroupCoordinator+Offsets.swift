@@ -4,7 +4,6 @@ import Model
 extension ConsumerGroupCoordinator {
     /// Answers OffsetCommit, once the accepted offsets are committed to the log.
     ///
-    /// A retention time of its own, as versions 2 to 4 have it, is ignored: the broker's counts.
     /// - Parameter transaction: the one that has to commit before the offsets count.
     func offsetCommit(
         _ request: OffsetCommitRequest,
@@ -62,6 +61,9 @@ extension ConsumerGroupCoordinator {
     /// What a request commits for partitions that exist.
     private func offsets(in request: OffsetCommitRequest) -> [OffsetToCommit] {
         let now = unixMilliseconds
+        // Only versions 2 to 4 can name a time.
+        let retention = Int64(storedTime: request.retentionTimeMs)
+        let expireTimestamp = retention > 0 ? Int64(storedTime: now + retention) : -1
         return request.topics.flatMap { topic -> [OffsetToCommit] in
             let stamp = stamp(of: topic.name)
             return topic.partitions.compactMap { partition -> OffsetToCommit? in
@@ -71,7 +73,8 @@ extension ConsumerGroupCoordinator {
                     leaderEpoch: partition.committedLeaderEpoch,
                     metadata: partition.committedMetadata ?? "",
                     commitTimestamp: now,
-                    topic: stamp
+                    topic: stamp,
+                    expireTimestamp: expireTimestamp
                 )
                 return OffsetToCommit(
                     topic: topic.name,

@@ -6,8 +6,8 @@ import RecordBatch
 /// The records of `__consumer_offsets` in Kafka's own formats, so that Kafka's tools can read them.
 ///
 /// - Shape: keys and values begin with an int16 version. Keys: version 1 is an offset, version 2 a
-///   group; `ModernRecordCodec` has the others. Values are written in version 3. A null value is a
-///   tombstone.
+///   group; `ModernRecordCodec` has the others. Values are written in version 3, but an offset with
+///   its own expiry time in version 1: no other has that field. A null value is a tombstone.
 ///   An offset's record has a header `martlet-topic`, which other readers pass over: the topic's id
 ///   (16 bytes) and the version of the metadata that had it (8 bytes), big endian.
 /// - Source: Apache Kafka, OffsetCommitKey/Value.json and GroupMetadataKey/Value.json.
@@ -15,6 +15,7 @@ enum OffsetsRecordCodec {
     static let offsetKeyVersion: Int16 = 1
     static let groupKeyVersion: Int16 = 2
     static let valueVersion: Int16 = 3
+    static let expiringValueVersion: Int16 = 1
 
     /// The records in uncompressed batches of at most `bytesMax`, unless one record is larger.
     ///
@@ -145,9 +146,10 @@ enum OffsetsRecordCodec {
             key.group = group
             key.topic = topic
             key.partition = partition
+            let version = offset?.expireTimestamp == -1 ? valueVersion : expiringValueVersion
             return (
                 bytes(of: key, version: offsetKeyVersion),
-                offset.map { bytes(of: $0.message, version: valueVersion) }
+                offset.map { bytes(of: $0.message, version: version) }
             )
         case .group(let group, let image):
             var key = GroupMetadataKey()
@@ -181,13 +183,13 @@ enum OffsetsRecordCodec {
 
 extension CommittedOffset {
     fileprivate init(_ message: OffsetCommitValue, topic: TopicStamp?) {
-        // Version 1 has an expiry time of its own, which Kafka has given up.
         self.init(
             offset: message.offset,
             leaderEpoch: message.leaderEpoch,
             metadata: message.metadata,
             commitTimestamp: Int64(storedTime: message.commitTimestamp),
-            topic: topic
+            topic: topic,
+            expireTimestamp: Int64(storedTime: message.expireTimestamp)
         )
     }
 
@@ -197,6 +199,7 @@ extension CommittedOffset {
         message.leaderEpoch = leaderEpoch
         message.metadata = metadata
         message.commitTimestamp = commitTimestamp
+        message.expireTimestamp = expireTimestamp
         return message
     }
 }

@@ -19,6 +19,8 @@ struct CommittedOffset: Equatable, Sendable {
     var commitTimestamp: Int64
     /// The topic; nil in records of releases that did not note it.
     var topic: TopicStamp?
+    /// Until when the client wants it kept; milliseconds since 1970, or -1 if it did not say.
+    var expireTimestamp: Int64 = -1
 }
 
 /// An offset that counts once its transaction commits.
@@ -310,7 +312,7 @@ extension StoredGroups {
     /// The tombstones for what a group has kept for longer than `retention`.
     ///
     /// An offset's age counts from its commit; in an empty group from when the last member left,
-    /// if that was later.
+    /// if that was later. A client can ask for a longer time, but not for a shorter one.
     /// - Parameter used: the topics that the group's members read, whose offsets stay; nil if it
     ///   has no members.
     func expired(
@@ -325,7 +327,9 @@ extension StoredGroups {
         var records: [OffsetsRecord] = []
         for topic in group.offsets.keys.sorted() where used?.contains(topic) != true {
             for (partition, offset) in (group.offsets[topic] ?? [:]).sorted(by: { $0.key < $1.key })
-            where now - max(since, offset.commitTimestamp) >= retention {
+            where now - max(since, offset.commitTimestamp) >= retention
+                && now >= offset.expireTimestamp
+            {
                 records.append(.offset(group: id, topic: topic, partition: partition, nil))
             }
         }

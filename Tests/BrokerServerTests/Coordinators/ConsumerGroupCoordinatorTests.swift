@@ -85,9 +85,11 @@ final class GroupCoordinatorDriver {
         _ places: [(String, Int32)],
         group: String = "g",
         member: String = "",
-        generation: Int32 = -1
+        generation: Int32 = -1,
+        retentionMilliseconds: Int64 = -1
     ) -> OffsetCommitResponse? {
         var request = OffsetCommitRequest()
+        request.retentionTimeMs = retentionMilliseconds
         request.groupId = group
         request.memberId = member
         request.generationIdOrMemberEpoch = generation

@@ -89,7 +89,8 @@ struct OffsetsRecordTests {
         let value: [UInt8] = [
             0, 1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 0, 0, 0, 0, 0, 0, 0, 20,
         ]
-        let old = CommittedOffset(offset: 7, leaderEpoch: -1, metadata: "", commitTimestamp: 10)
+        var old = CommittedOffset(offset: 7, leaderEpoch: -1, metadata: "", commitTimestamp: 10)
+        old.expireTimestamp = 20
         #expect(
             OffsetsRecordCodec.read(key: key, value: value)
                 == .offset(group: "g", topic: "t", partition: 5, old)
