@@ -231,11 +231,17 @@ struct BrokerTracker {
     ///
     /// The lists that they sent earlier cannot contain them.
     mutating func started(_ replicas: [ReplicaReference]) {
-        for (broker, started) in Dictionary(grouping: replicas, by: \.node.broker) {
-            for list in [\Entry.hosted, \Entry.hostedBefore] {
-                guard let known = entries[broker]?[keyPath: list] else { continue }
-                entries[broker]?[keyPath: list] = Set(known).union(started).sorted()
-            }
+        // New groups have the highest numbers, so most replicas are added at the end.
+        func insert(_ replica: ReplicaReference, into list: inout [ReplicaReference]?) {
+            guard let place = list?.firstPosition(where: { $0 >= replica }),
+                place == list?.count || list?[place] != replica
+            else { return }
+            list?.insert(replica, at: place)
+        }
+        for replica in replicas {
+            guard let place = entries.index(forKey: replica.node.broker) else { continue }
+            insert(replica, into: &entries.values[place].hosted)
+            insert(replica, into: &entries.values[place].hostedBefore)
         }
     }
 

@@ -214,6 +214,8 @@ extension ClusterController {
         for replica in failed { leaderState?.orders.fail(replica, at: clock.now) }
         // An order that had to wait for this one may be due now, for example a deletion.
         leaderState?.needsPlan = true
-        reconcile()
+        // The brokers of a new topic answer at about the same time, and one plan after the last
+        // answer is enough. If an answer is late, the next tick makes the plan.
+        if leaderState?.orders.isAnyUnderWay == false { reconcile() }
     }
 }

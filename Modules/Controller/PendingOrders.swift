@@ -59,6 +59,9 @@ struct PendingOrders {
         failures.contains { $0.value.retryAt <= now && !underWay.contains($0.key) }
     }
 
+    /// Whether an order is in progress.
+    var isAnyUnderWay: Bool { !underWay.isEmpty }
+
     /// How many orders are in progress or wait to be sent again.
     var openCount: Int { underWay.count + failures.keys.count { !underWay.contains($0) } }
 }

@@ -31,6 +31,8 @@ struct ReconcilePlan: Equatable {
     private(set) var lost: [ReplicaReference] = []
 
     private var purging: Set<ReplicaReference> = []
+    /// For each broker, how many of the replicas in its report were found in the metadata.
+    private var foundCounts: [BrokerID: Int] = [:]
     private let acceptedCopies: [DirectoryID: SessionID]
     private let awaited: Set<DirectoryID>
     private let formerTerms: FormerTerms
@@ -68,7 +70,10 @@ struct ReconcilePlan: Equatable {
             }
         }
         for broker in metadata.onlineBrokers {
-            if let report = reports[broker.id] { planUnexpected(broker, report, metadata) }
+            guard let report = reports[broker.id],
+                report.hosted.count != foundCounts[broker.id, default: 0]
+            else { continue }
+            planUnexpected(broker, report, metadata)
         }
         starts.sort { $0.replica < $1.replica }
         purges.sort { $0.replica < $1.replica }
@@ -84,17 +89,18 @@ struct ReconcilePlan: Equatable {
         _ metadata: ClusterMetadata,
         _ reports: [BrokerID: HostedReport]
     ) {
-        let desired = info.desired.map(\.node)
+        let desired = info.desired
         for replica in info.replicas {
             // A replica that leaves its group gets no order before the group has removed it. An
             // exception is a replica of a new group that has not started yet: the group may need
             // all its first members to remove one of them.
-            let isDesired = desired.contains(replica.node)
+            let isDesired = desired.contains { $0.node == replica.node }
             guard isDesired || (!replica.isStarted && !replica.joins) else { continue }
             guard let broker = metadata.broker(replica.broker), broker.isOnline else { continue }
             let reference = ReplicaReference(group: info.group, node: replica.node)
             let report = reports[broker.id]
             let isHosted = report?.hosted.holds(reference) ?? false
+            if isHosted { foundCounts[broker.id, default: 0] += 1 }
             let isDamaged = isHosted && report?.suspects.holds(reference) == true
             if isDamaged || isLost(replica, info, on: broker, metadata) {
                 if isDesired { lost.append(reference) }

@@ -95,7 +95,7 @@ import Testing
         #expect(tracker.silent(in: metadata, at: .seconds(17)).map(\.broker) == [2, 3])
     }
 
-    @Test func `a replica that has stopped leaves both lists, and no other one does`() {
+    @Test func `replicas that stop leave both lists, and those that start enter them`() {
         func replicas(_ groups: [RaftGroupID]) -> [ReplicaReference] {
             groups.map { ReplicaReference(group: $0, node: NodeID(owner: 1, incarnation: 1)) }
         }
@@ -105,6 +105,9 @@ import Testing
         for replica in replicas([1002, 1003, 1007, 1009]) { tracker.stopped(replica) }
         #expect(tracker.report(of: 1)?.hosted == replicas([1005]))
         #expect(tracker.report(of: 1)?.before == replicas([1001, 1005]))
+        tracker.started(replicas([1009, 1001, 1003, 1009]))
+        #expect(tracker.report(of: 1)?.hosted == replicas([1001, 1003, 1005, 1009]))
+        #expect(tracker.report(of: 1)?.before == replicas([1001, 1003, 1005, 1009]))
     }
 
     @Test func `a broker that is silent for three seconds is offline until it is heard again`()

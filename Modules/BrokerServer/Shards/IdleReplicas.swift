@@ -55,11 +55,16 @@ extension Shard {
     /// Such a replica may be a majority by itself. It would serve old records, and acknowledge new
     /// ones that are deleted with it.
     func stopGivenUpReplicas() {
-        let givenUp = table.all.filter { partition in
-            guard let info = info(of: partition.identity.group) else { return false }
-            return info.origin != nil && info.wasRemoved(partition.identity.node)
+        // This runs at each change of the metadata. Few partitions have an origin, so it is much
+        // cheaper to search for them than to look up each replica.
+        for topic in shared.metadata.topics {
+            for info in topic.partitions where info.origin != nil {
+                guard let identity = table.partition(of: info.group)?.identity,
+                    info.wasRemoved(identity.node)
+                else { continue }
+                makeIdle(identity)
+            }
         }
-        for partition in givenUp { makeIdle(partition.identity) }
     }
 
     /// Stops a replica, and keeps its data until the controllers have them deleted.
