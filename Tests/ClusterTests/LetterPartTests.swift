@@ -15,4 +15,20 @@ import Testing
         let batch = try FetchedBatch(builder.build(), of: PartitionName("t", 0), from: 0)
         #expect(throws: LetterPart.Full.self) { try LetterPart(0..<9).add(batch) }
     }
+
+    @Test func `a long row of combining marks does not hold a letter up`() throws {
+        // To put these in order takes many minutes.
+        let marks = ["\u{301}", "\u{316}"].map { String(repeating: $0, count: 200_000) }.joined()
+        let said = DeadLetter(reason: marks, deliveries: 0, topic: "t", partition: 0, timestamp: 1)
+        let told = Record.Header(name: MartletHeader.retryHistory, text: "x why\nx \(marks)")
+        var builder = RecordBatchBuilder()
+        builder.append(key: nil, value: nil, headers: said.headers(after: [told]), timestamp: 1)
+        let part = LetterPart(0..<9)
+        let batch = try FetchedBatch(builder.build(), of: PartitionName("t", 0), from: 0)
+        #expect(throws: LetterPart.Full.self) { try part.add(batch) }
+        let letter = try #require(part.letters.first)
+        #expect(!letter.isHalf && !letter.isWithoutContent)
+        let failures = letter.failures
+        #expect(failures.count == 2 && failures.first == "- why")
+    }
 }

@@ -10,6 +10,14 @@ import Testing
         #expect(printable(lines: "\na\r\nb") == "\na\\r\nb")
     }
 
+    @Test func `a long row of combining marks is divided`() {
+        let row = String(repeating: "\u{301}", count: 30)
+        #expect(printable("a\(row)b\(row)") == "a\(row)b\(row)")
+        let divided = printable("a\(row)\u{316}\(row)")
+        #expect(divided == "a" + row + #"\u{0316}"# + row)
+        #expect(printable(divided) == divided)
+    }
+
     @Test func `the cells of a table are escaped before they are aligned`() {
         var table = TextTable(["id", "state"])
         table.add(["a\nb", "open"])

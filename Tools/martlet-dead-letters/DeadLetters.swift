@@ -125,12 +125,7 @@ struct Show: ToolCommand {
         if let group = history.group { print("group     \(printable(group))") }
         print("written   \(JournalClock.ofRecord(history.timestamp))")
         print("given up  \(found.time)")
-        for line in record.headers.text(of: MartletHeader.retryHistory)?.split(separator: "\n")
-            ?? []
-        {
-            let time = Int64(line.prefix { $0 != " " }).map(JournalClock.ofRecord) ?? "-"
-            print("failed    \(time)\(printable(String(line.drop { $0 != " " })))")
-        }
+        for line in found.failures { print("failed    \(line)") }
         for header in DeadLetter.originalHeaders(record.headers) {
             print("header    \(text(header.key))=\(text(header.value))")
         }

@@ -23,6 +23,8 @@ struct LetterPlace: Sendable, CustomStringConvertible {
 }
 
 /// A record of a dead letter topic that says where it comes from.
+///
+/// Its texts are compared as bytes: as characters, a long row of combining marks takes minutes.
 struct Letter: Sendable {
     let place: LetterPlace
     let record: FetchedRecord
@@ -35,7 +37,23 @@ struct Letter: Sendable {
 
     /// Whether it is a half message that nobody has decided: to send it back commits it.
     var isHalf: Bool {
-        history.deliveries == 0 && history.reason.hasPrefix("nobody has decided the half message ")
+        history.deliveries == 0
+            && history.reason.utf8.starts(with: "nobody has decided the half message ".utf8)
+    }
+
+    /// Whether it has no copy of its message.
+    var isWithoutContent: Bool {
+        history.reason.utf8.reversed().starts(with: DeadLetter.withoutContent.utf8.reversed())
+    }
+
+    /// The lines of its history of failures, ready to be printed.
+    var failures: [String] {
+        let text = record.headers.text(of: MartletHeader.retryHistory) ?? ""
+        return text.utf8.split(separator: UInt8(ascii: "\n")).map { bytes in
+            let line = printable(String(decoding: bytes, as: UTF8.self))
+            let time = Int64(line.prefix { $0 != " " }).map(JournalClock.ofRecord) ?? "-"
+            return time + line.drop { $0 != " " }
+        }
     }
 
     /// When it became a dead letter.

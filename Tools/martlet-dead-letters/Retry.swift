@@ -255,9 +255,9 @@ private final class LetterSender {
 
     /// Whether a letter would be written to a partition that was not tried yet.
     func isFirstForPartition(_ letter: Letter) async throws -> Bool {
-        guard !letter.history.reason.hasSuffix(DeadLetter.withoutContent),
-            let place = try await partition(for: letter)
-        else { return false }
+        guard !letter.isWithoutContent, let place = try await partition(for: letter) else {
+            return false
+        }
         return !tried.contains(place)
     }
 
@@ -265,7 +265,7 @@ private final class LetterSender {
     func send(_ letters: [Letter]) async throws {
         var records: [OutgoingRecord] = []
         for (number, letter) in letters.enumerated() {
-            guard !letter.history.reason.hasSuffix(DeadLetter.withoutContent) else {
+            guard !letter.isWithoutContent else {
                 Terminal.say("\(letter.place) is left out: it has no copy of \(letter.origin)")
                 emptyCount += 1
                 continue
@@ -357,7 +357,7 @@ private final class LetterSender {
             }
         }
         let count = max(1, partitionCounts[topic] ?? 1)
-        if topic == letter.history.topic, (0..<count).contains(old) {
+        if topic.utf8.elementsEqual(letter.history.topic.utf8), (0..<count).contains(old) {
             return PartitionName(topic, old)
         }
         let byKey = letter.record.key.map { KeyPartitioner.partition(forKey: $0, of: count) }
