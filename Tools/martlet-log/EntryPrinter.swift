@@ -117,12 +117,12 @@ struct EntryPrinter {
         guard let bytes else { return "null" }
         // The controllers' log also holds what the passwords of users are checked with.
         if let text = String(validating: bytes, as: UTF8.self).map(SecretBytes.hidden) {
-            // Any producer can choose it.
-            if printable(text) == text {
+            // Any producer can choose it. A quote with a combining mark is another character.
+            if printable(text).utf8.elementsEqual(text.utf8) {
                 var quoted = "\""
-                for letter in text {
-                    if letter == "\"" || letter == "\\" { quoted.append("\\") }
-                    quoted.append(letter)
+                for scalar in text.unicodeScalars {
+                    if scalar == "\"" || scalar == "\\" { quoted.append("\\") }
+                    quoted.unicodeScalars.append(scalar)
                 }
                 return quoted + "\""
             }
