@@ -69,7 +69,7 @@ struct GroupState: Sendable {
             members: members?.count,
             topics: Array(Set(names.map(\.topic)).sorted().prefix(10)),
             // A part of the sum would look as if the group had caught up.
-            lag: lags.isEmpty || !isWhole ? nil : lags.reduce(0, &+),
+            lag: lags.isEmpty || !isWhole ? nil : lags.totalLag,
             warning: warning
         )
     }

@@ -21,7 +21,7 @@ public struct ChangeDescription: Equatable, Sendable {
 
     init(_ change: DescribeChangesResponse.DescribedChange) {
         version = change.metadataVersion
-        time = change.time
+        time = Int64(answered: change.time)
         kind = change.kind
         principal = change.principal
         address = change.address
@@ -70,7 +70,11 @@ extension ClusterClient {
             list.forgotten = max(list.forgotten, page.forgottenVersion)
             list.dropped = page.dropped.map { loss in
                 let principal = loss.principal.isEmpty ? nil : loss.principal
-                return .init(principal: principal, count: loss.changeCount, time: loss.time)
+                return .init(
+                    principal: principal,
+                    count: Int64(answered: loss.changeCount),
+                    time: Int64(answered: loss.time)
+                )
             }
             guard page.hasMore, page.lastVersion > request.afterVersion else { return list }
             request.afterVersion = page.lastVersion

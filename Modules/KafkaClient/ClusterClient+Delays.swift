@@ -64,9 +64,9 @@ extension ClusterClient {
             request
         ) { $0.errorCode }
         return DelayedMessages(
-            delayedCount: response.delayedCount,
-            preparedCount: response.preparedCount,
-            deadCount: response.deadCount,
+            delayedCount: Int64(answered: response.delayedCount),
+            preparedCount: Int64(answered: response.preparedCount),
+            deadCount: Int64(answered: response.deadCount),
             messages: response.messages.map { one in
                 DelayedMessage(
                     id: one.messageId,

@@ -72,7 +72,7 @@ extension DirectoryDescription {
         for topic in result.topics {
             for partition in topic.partitions {
                 copies[PartitionName(topic.name, partition.partitionIndex)] =
-                    partition.partitionSize
+                    Int64(answered: partition.partitionSize)
             }
         }
     }

@@ -19,9 +19,9 @@ public struct LogMark: Equatable, Sendable {
     /// since 2020.
     static let epochLeap: Int32 = 100
 
-    /// Joins an offset and an epoch; a negative epoch is none.
+    /// Joins an offset and an epoch; a negative offset is -1, and a negative epoch is none.
     public init(offset: Int64, epoch: Int32?) {
-        self.offset = offset
+        self.offset = max(offset, -1)
         self.epoch = epoch.flatMap { $0 < 0 ? nil : $0 }
     }
 }

@@ -18,4 +18,15 @@ import Testing
         // With any other one, connecting would end the process.
         #expect(ClusterDescription(response).brokers.map(\.address.port) == [taken])
     }
+
+    @Test func `extreme numbers in answers can be added, subtracted and multiplied`() {
+        var change = DescribeChangesResponse.DescribedChange()
+        for (told, taken) in [(Int64.max, 1 << 50), (.min, -1), (7, 7)] as [(Int64, Int64)] {
+            change.time = told
+            #expect(ChangeDescription(change).time == taken)
+        }
+        #expect(LogMark(offset: .min, epoch: nil).offset == -1)
+        #expect([1 << 62, 1 << 62, 5].totalLag == .max)
+        #expect([-1, 3, 5].totalLag == 8)
+    }
 }

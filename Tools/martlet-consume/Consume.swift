@@ -215,7 +215,7 @@ struct StartArgument: ExpressibleByArgument, CustomStringConvertible {
         case .last(let number):
             let firsts = try await client.everyOffset(of: names, at: .earliest)
             let ends = try await client.everyOffset(of: names, at: .latest)
-            return firsts.merging(ends) { first, end in max(first, end + number) }
+            return firsts.merging(ends) { first, end in max(first, max(0, end) + number) }
         }
     }
 }

@@ -228,7 +228,7 @@ struct GroupReport {
 
     private static func sum(_ partitions: [Partition]) -> Int64? {
         let known = partitions.compactMap(\.lag)
-        return known.isEmpty ? nil : known.reduce(0, +)
+        return known.isEmpty ? nil : known.totalLag
     }
 
     /// Asks the cluster about a group.
