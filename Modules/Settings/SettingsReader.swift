@@ -184,13 +184,17 @@ final class SettingsReader {
         }
     }
 
-    /// One word of a fixed list.
+    /// Words that mean the same: programs that rewrite YAML turn `on` into `true`.
+    private static let synonyms = ["on": "true", "true": "on", "off": "false", "false": "off"]
+
+    /// One word of a fixed list, or its synonym.
     func choice<Value: RawRepresentable & CaseIterable>(
         _ key: String,
         default standard: Value
     ) -> Value where Value.RawValue == String {
         guard let entry = entry(key) else { return standard }
-        guard case .scalar(let text, _) = entry.value.content, let value = Value(rawValue: text)
+        guard case .scalar(let text, _) = entry.value.content,
+            let value = Value(rawValue: text) ?? Value(rawValue: Self.synonyms[text] ?? text)
         else {
             let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
             refuse(entry, "one of \(words)")
@@ -208,10 +212,12 @@ final class SettingsReader {
         return address
     }
 
-    /// An address, or nil for `off`.
+    /// An address, or nil for `off` and `false`.
     func addressOrOff(_ key: String, default standard: Address) -> Address? {
-        if let entry = entry(key), case .scalar("off", _) = entry.value.content { return nil }
-        return optionalAddress(key) ?? standard
+        switch entry(key)?.value.content {
+        case .scalar("off", _), .scalar("false", _): nil
+        default: optionalAddress(key) ?? standard
+        }
     }
 
     /// Addresses separated by commas; a missing key is a problem.

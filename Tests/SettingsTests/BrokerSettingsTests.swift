@@ -22,6 +22,15 @@ private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
         #expect(problems(least + "default_replication_factor: [5]").count == 1)
     }
 
+    @Test(arguments: [
+        "peer_tls: {mode: off}", "peer_tls: {mode: on}", "http_tls: off", "http_tls: on",
+        "listeners: {client: off}\nclient_listeners: {a: {address: \"127.0.0.1:9093\", tls: on}}",
+    ])
+    func `on and off mean the same as true and false`(text: String) throws {
+        let other = text.replacing(": off", with: ": false").replacing(": on", with: ": true")
+        #expect(try BrokerSettings.parse(least + other) == BrokerSettings.parse(least + text))
+    }
+
     @Test func `a check-back is an address or a program, and nothing else`() throws {
         let text = """
             check_backs:

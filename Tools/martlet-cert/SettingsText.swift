@@ -84,7 +84,7 @@ struct SettingsText {
             }
             if Self.value(lines[index]) == Self.value(own) { continue }
             let shipped = Self.value(own).replacing(prefix, with: "\(DaemonFragment.folder)/")
-            if ["", "off", shipped].contains(Self.value(lines[index])) {
+            if ["", "off", "false", shipped].contains(Self.value(lines[index])) {
                 lines[index] = own
                 outcome.changed.append("\(group).\(name)")
             } else {
