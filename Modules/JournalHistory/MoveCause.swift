@@ -153,7 +153,7 @@ struct MoveCause {
 
     private func handover(_ from: LeaderHistory.Leader) -> Finding {
         let near = former(from).filter { $0.time <= to.entry.time + Self.skew }
-        if let stop = near.last(where: { $0.isEvent(.daemonStopping) }) {
+        if let stop = stopRequest(from, in: near) {
             return Finding(
                 text: "\(name(from)) was stopped, and handed over before it went",
                 evidence: [stop]
@@ -206,13 +206,23 @@ struct MoveCause {
     /// The earlier leader was stopped properly, but nobody could take over in time.
     private func stopped(_ from: LeaderHistory.Leader, in near: [JournalEntry]? = nil) -> Finding? {
         let near = near ?? former(from).filter { $0.time <= to.entry.time + Self.skew }
-        guard let stop = near.last(where: { $0.isEvent(.daemonStopping) }) else { return nil }
+        guard let stop = stopRequest(from, in: near) else { return nil }
         let end = near.last { $0.isEvent(.daemonStopped) && $0.time >= stop.time }
         return Finding(
             text: "\(name(from)) was stopped before another one could take over",
             evidence: [stop, end].compactMap(\.self),
             end: end?.time
         )
+    }
+
+    /// The entry with which the earlier leader began to stop; it may have been elected after that.
+    private func stopRequest(_ from: LeaderHistory.Leader, in near: [JournalEntry]) -> JournalEntry?
+    {
+        if let stop = near.last(where: { $0.isEvent(.daemonStopping) }) { return stop }
+        guard from.term > 0 else { return nil }
+        return nodes.entries(of: from.node, Int64.min...from.entry.time).last {
+            $0.isEvent(.daemonStopping) && $0.hasWriter(of: from.entry)
+        }
     }
 
     /// The end of the earlier leader's process, as the service manager or the daemon logged it.

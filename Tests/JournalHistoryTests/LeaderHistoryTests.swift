@@ -119,6 +119,17 @@ private struct Journals {
         #expect(move.leaderless == 1_000_000)
     }
 
+    @Test(arguments: ["handover", "leader-gone"])
+    func `a stop that began before the election is the cause`(reason: String) throws {
+        let move = try second(reason) {
+            $0.broker(2, 9, "brokerd stops: SIGTERM", .daemonStopping)
+            $0.broker(2, 99.9, "brokerd has stopped", .daemonStopped)
+            $0.boot[2] = 2
+            $0.broker(2, 150, "brokerd is ready", .daemonReady)
+        }
+        #expect(move.cause.hasPrefix("broker 2 was stopped"))
+    }
+
     @Test func `fields that make no sense trap nothing`() {
         for (group, term, time) in [
             ("-1", "4", "100"), ("1001", "-4", "100"), ("1001", "4", "9223372036854775807"),
