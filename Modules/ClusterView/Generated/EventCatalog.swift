@@ -49,9 +49,11 @@ thrown the data away. The daemon ends with status 74 and is not restarted. If it
 and not its first data directory, it is started again and goes on without that one.
 "is of format": another version of Martlet has written the data, and this one cannot read it.
 Nothing was changed. Install that version, or a later one, again and start the unit.
-"Read-only file system" at a start: the unit may write below /var/lib/martlet only. For
-another place: systemctl edit @_SYSTEMD_UNIT@, [Service] ReadWritePaths=/the/place
-"Permission denied": the directory and its files must belong to the user martlet.
+"Read-only file system" at a start: see in dmesg whether the disk has failed. If not: the unit
+may write only in its own folder, such as /var/lib/martlet/broker. For any other place:
+systemctl edit @_SYSTEMD_UNIT@, [Service] ReadWritePaths=/the/place
+"Permission denied": the directory and its files must belong to the user martlet, who must also
+be able to enter the folders above it, such as /var/lib/martlet.
 "while it was in use": a file or the directory was taken away. If it was moved, unmounted or
 mounted over, put the original back first. Then start the unit.
 Otherwise check the disk (dmesg, smartctl). If it must be replaced, start the daemon on
