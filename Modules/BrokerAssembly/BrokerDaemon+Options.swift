@@ -17,6 +17,7 @@ extension BrokerDaemon {
         options.limits.descriptorLimit = common.fileShares.limit
         options.limits.socketsMax = common.fileShares.clients
         options.certificates = { [common] in common.certificates.reports }
+        options.hasRefusedSettings = { [common] in common.hasRefusedSettings }
         return options
     }
 }

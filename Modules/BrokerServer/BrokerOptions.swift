@@ -86,6 +86,8 @@ public struct BrokerOptions: Sendable {
     public var commonSettings: [String: String] = [:]
     /// The certificates that this daemon uses at present; default none.
     public var certificates: @Sendable () -> [CertificateReport] = { [] }
+    /// Whether the last reload has refused the settings file; default no.
+    public var hasRefusedSettings: @Sendable () -> Bool = { false }
     /// The client listener's limits.
     public var limits = ListenerLimits()
 

@@ -13,6 +13,7 @@ struct MachineWatch {
     fileprivate var controllers: [Int32: (disk: ClusterHealth.Disk?, clock: Int64)] = [:]
     fileprivate var hasHangingWrites: [Int32: Bool] = [:]
     fileprivate var failsToRead: [Int32: Bool] = [:]
+    fileprivate var hasRefusedSettings: [Int32: Bool] = [:]
     fileprivate var releases: [ControllerID: String] = [:]
     fileprivate var settings: [ControllerID: [String: String]] = [:]
     fileprivate var certificateFaults: [ControllerID: [CertificateFault]] = [:]
@@ -114,6 +115,7 @@ extension ClusterController {
             leaderState?.machines.certificateFaults[other.id] = faults
             leaderState?.machines.hasHangingWrites[other.id.rawValue] = found?.hasHangingWrites
             leaderState?.machines.failsToRead[other.id.rawValue] = found?.failsToRead
+            leaderState?.machines.hasRefusedSettings[other.id.rawValue] = found?.hasRefusedSettings
             leaderState?.machines.releases[other.id] = found?.release
             leaderState?.machines.settings[other.id] = found?.settings
             let machine = found.map {
@@ -204,13 +206,14 @@ extension ClusterController {
         }
     }
 
-    /// What is wrong with the disks of controllers, and with the clocks of all daemons.
+    /// What is wrong with the disks and settings of controllers, and with the clocks of all daemons.
     var machineTroubles: [TroubleReport] {
         guard var watch = leaderState?.machines else { return [] }
         let own = kept(clock.unixMilliseconds)
         watch.controllers[configuration.id.rawValue] = (store.disk, own)
         watch.hasHangingWrites[configuration.id.rawValue] = store.hasHangingWrites
         watch.failsToRead[configuration.id.rawValue] = store.failsToRead
+        watch.hasRefusedSettings[configuration.id.rawValue] = store.hasRefusedSettings
         let metadata = store.metadata
         var clocks: [Int64] = watch.controllers.values.map { $0.clock }
         clocks += metadata.onlineBrokers.compactMap { watch.brokerClocks[$0.id] }
@@ -220,6 +223,9 @@ extension ClusterController {
         where metadata.controllerReplicas.contains(where: { $0.id.rawValue == id }) {
             if watch.hasHangingWrites[id] == true { troubles.append(Self.hangingWrites(of: id)) }
             if watch.failsToRead[id] == true { troubles.append(Self.failingReads(of: id)) }
+            if watch.hasRefusedSettings[id] == true {
+                troubles.append(Self.refusedSettings(of: id))
+            }
             troubles.append(Self.trouble(of: machine.disk, ofController: id))
             troubles.append(Self.trouble(ofClock: machine.clock - usual, of: "controller \(id)"))
         }
@@ -260,6 +266,13 @@ extension ClusterController {
             what: "reads from the disk of controller \(id) fail or do not return",
             advice: "Look at its journal and at the disk: dmesg; smartctl -a. While it leads, "
                 + "controllers that are behind may not catch up."
+        )
+    }
+
+    private static func refusedSettings(of id: Int32) -> TroubleReport {
+        TroubleReport(
+            what: "the settings file of controller \(id) was refused at the last reload",
+            advice: TroubleReport.refusedSettingsAdvice
         )
     }
 

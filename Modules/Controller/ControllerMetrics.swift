@@ -13,6 +13,7 @@ public struct ControllerMetrics: Sendable {
     let hangingWrites: GaugeMetric
     let hangingReads: GaugeMetric
     let leftOut: GaugeMetric
+    let refusedSettings: GaugeMetric
     let reconcilerPending: GaugeMetric
     let pushes: CounterMetric
     let pushesFailed: CounterMetric
@@ -29,6 +30,7 @@ public struct ControllerMetrics: Sendable {
         hangingWrites = registry.gauge(.troubles, ["kind": "hanging_writes"])
         hangingReads = registry.gauge(.troubles, ["kind": "hanging_reads"])
         leftOut = registry.gauge(.troubles, ["kind": "left_out"])
+        refusedSettings = registry.gauge(.troubles, ["kind": "refused_settings"])
         reconcilerPending = registry.gauge(.reconcilerPending)
         pushes = registry.counter(.metadataPushes, ["result": "ok"])
         pushesFailed = registry.counter(.metadataPushes, ["result": "error"])
@@ -44,8 +46,13 @@ public struct ControllerMetrics: Sendable {
     }
 
     /// Updates the numbers of partitions in the cluster that lack a leader or copies, and whether
-    /// this controller can write and read, and takes part in the controllers' work.
-    public func show(_ health: ClusterHealth, failsToRead: Bool = false) {
+    /// this controller can write, read and start again, and takes part in the controllers' work.
+    public func show(
+        _ health: ClusterHealth,
+        failsToRead: Bool = false,
+        hasRefusedSettings: Bool = false
+    ) {
+        refusedSettings.set(hasRefusedSettings ? 1 : 0)
         underReplicated.set(health.underReplicated)
         withoutLeader.set(health.withoutLeader)
         hangingWrites.set(health.hasHangingDisk ? 1 : 0)

@@ -55,6 +55,7 @@ public final class MetadataStore: Sendable {
         var disk = ClusterHealth.Disk.roomy
         var hasHangingWrites = false
         var failsToRead = false
+        var hasRefusedSettings = false
         var leaders = LeaderTable()
         var lastBrokerSearch: Duration?
         var configured: [InterBrokerTarget] = []
@@ -155,6 +156,12 @@ public final class MetadataStore: Sendable {
     public var failsToRead: Bool {
         get { state.withLock { $0.failsToRead } }
         set { state.withLock { $0.failsToRead = newValue } }
+    }
+
+    /// Whether this controller's last reload has refused its settings file, as of the last look.
+    public var hasRefusedSettings: Bool {
+        get { state.withLock { $0.hasRefusedSettings } }
+        set { state.withLock { $0.hasRefusedSettings = newValue } }
     }
 
     /// What the leaders of partitions have reported; empty unless this controller leads.

@@ -189,6 +189,7 @@ public final class ControllerDaemon: Sendable {
             if status.hasHangingRead {
                 manager.leaveHangingReads(in: manager.directory.directoryID)
             }
+            store.hasRefusedSettings = common.hasRefusedSettings
             status.update(manager.diskState)
             probeController()
         }

@@ -57,7 +57,11 @@ final class ControllerStatus: Sendable {
             case .full: .full
             }
         store.setDisk(disk)
-        metrics.show(health, failsToRead: store.failsToRead)
+        metrics.show(
+            health,
+            failsToRead: store.failsToRead,
+            hasRefusedSettings: store.hasRefusedSettings
+        )
     }
 
     /// Takes note of the job that the log's writer runs; once a second.
@@ -100,6 +104,9 @@ final class ControllerStatus: Sendable {
         health.hasHangingDisk = store.hasHangingWrites
         if health.hasHangingDisk { health.troubles = ["writes to its disk do not return in time"] }
         if store.failsToRead { health.troubles.append("reads from its disk fail or do not return") }
+        if store.hasRefusedSettings {
+            health.troubles.append("its settings file was refused at the last reload")
+        }
         health.keepsRecords = false
         health.controllers = store.leadership.leader == nil ? .leaderless : .led
         return health

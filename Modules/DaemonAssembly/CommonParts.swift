@@ -58,6 +58,10 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
     let certificateTask = Mutex<Task<Void, Never>?>(nil)
     /// Answers other daemons, once it is started.
     let peerServer = Mutex<InterBrokerListener?>(nil)
+    private let wasReloadRefused = Atomic(false)
+
+    /// Whether the last reload has refused the settings file, so that a start would fail, too.
+    public var hasRefusedSettings: Bool { wasReloadRefused.load(ordering: .relaxed) }
 
     /// Starts the threads; nothing is read or bound yet.
     ///
@@ -112,7 +116,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         let all = [certificateService] + services
         var runner = DaemonRunner(name: start.name, services: all, logger: logger)
         let reload = settingsReload()
-        runner.reload = { [certificates, logger, start] in
+        runner.reload = { [self] in
             // First, so that a mistake in the settings keeps no new certificate waiting.
             var new = certificates.reload().map { "took the new \($0) certificate; " }.joined()
             do {
@@ -120,7 +124,10 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
             } catch {
                 LogLines.tokenKeysRefused(error, logger)
             }
+            var isRefused = true
+            defer { wasReloadRefused.store(isRefused, ordering: .relaxed) }
             let report = try reload.reload()
+            isRefused = false
             // The whole report is a notice, which a higher level hides.
             if !report.waiting.isEmpty, start.pipeline.level > .notice {
                 LogLines.restartNeeded(for: report.waiting, logger)

@@ -358,6 +358,9 @@ import Testing
         let failing = ControllerCondition(diskState: 2, unixMilliseconds: 0, failsToRead: true)
         world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: failing))
         try await world.settle { try await troubles().contains { $0.hasPrefix("reads from") } }
+        let told = ControllerCondition(diskState: 2, unixMilliseconds: 0, hasRefusedSettings: true)
+        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: told))
+        try await world.settle { try await troubles().contains { $0.hasPrefix("the settings") } }
         world.brokers.answer(at: "c2:9190", nil)
         try await world.settle { try await troubles().count == 1 }
     }

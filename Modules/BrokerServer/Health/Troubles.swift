@@ -45,6 +45,8 @@ enum Trouble: Equatable, Sendable {
     case otherMembers(topic: String, partition: Int32)
     /// Groups or transactions need this topic, and the brokers cannot hold its copies.
     case internalTopic(String)
+    /// The last reload has refused the settings file.
+    case refusedSettings
 
     /// The labels of the metric `martlet_troubles`.
     enum Kind: String, CaseIterable {
@@ -65,6 +67,7 @@ enum Trouble: Equatable, Sendable {
         case stalledCopy = "stalled_copy"
         case otherMembers = "other_members"
         case internalTopic = "internal_topic"
+        case refusedSettings = "refused_settings"
         // Of these two `ClusterHealth` tells by itself.
         case damagedData = "damaged_data"
         case missingDirectory = "missing_directory"
@@ -89,6 +92,7 @@ enum Trouble: Equatable, Sendable {
         case .stalledCopy: .stalledCopy
         case .otherMembers: .otherMembers
         case .internalTopic: .internalTopic
+        case .refusedSettings: .refusedSettings
         }
     }
 
@@ -130,6 +134,7 @@ enum Trouble: Equatable, Sendable {
         case .otherMembers(let topic, let number):
             "its copy of \(topic)-\(number) knows other members than the controllers"
         case .internalTopic(let name): "clients wait for \(name), which cannot be created"
+        case .refusedSettings: "its settings file was refused at the last reload"
         }
     }
 
@@ -196,6 +201,7 @@ enum Trouble: Equatable, Sendable {
             "The broker's journal says why. Start more brokers, or look at the settings "
                 + "offsets_topic_replication_factor, transaction_topic_replication_factor and "
                 + "partitions_per_broker_max."
+        case .refusedSettings: TroubleReport.refusedSettingsAdvice
         }
     }
 }
@@ -310,6 +316,11 @@ extension Shard {
             troubles.note(.compaction(topic: partition.topic, partition: partition.id))
         }
         guard others.number == 0 else { return }
+        if options.hasRefusedSettings() {
+            troubles.note(.refusedSettings)
+        } else {
+            troubles.end(.refusedSettings)
+        }
         let expired = options.certificates().filter { $0.isOwnAndExpired(at: unixMilliseconds) }
         // Whoever has just renewed them must not be told for a minute to do it again.
         guard !expired.isEmpty else { return troubles.end(.certificate) }

@@ -32,7 +32,8 @@ struct ControllerDiscoverHandler: InterBrokerRequestHandler {
             failsToRead: store.failsToRead ? true : nil,
             release: Release.version,
             hearsBrokers: hearsBrokers == true ? true : nil,
-            settings: settings
+            settings: settings,
+            hasRefusedSettings: store.hasRefusedSettings ? true : nil
         )
         // Before the places: a replica that is added in between must not look like a removed one.
         let incarnations = store.metadata.controllerIncarnations

@@ -10,6 +10,12 @@ public struct TroubleReport: Codable, Equatable, Sendable {
         self.what = what
         self.advice = advice
     }
+
+    /// What to do about a daemon whose last reload has refused its settings file.
+    public static let refusedSettingsAdvice = """
+        It runs on with the settings of before. Do not restart it: it would stay down. Its journal \
+        names the mistake. Correct the file, and reload the daemon again (systemctl reload).
+        """
 }
 
 /// What a controller says of its machine.
@@ -28,6 +34,8 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
     public var hearsBrokers: Bool?
     /// The settings that all controllers should share, by their keys; nil from older releases.
     public var settings: [String: String]?
+    /// True if its last reload has refused its settings; otherwise nil, as from older releases.
+    public var hasRefusedSettings: Bool?
 
     /// Makes a value from its fields.
     public init(
@@ -37,7 +45,8 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         failsToRead: Bool? = nil,
         release: String? = nil,
         hearsBrokers: Bool? = nil,
-        settings: [String: String]? = nil
+        settings: [String: String]? = nil,
+        hasRefusedSettings: Bool? = nil
     ) {
         self.diskState = diskState
         self.unixMilliseconds = unixMilliseconds
@@ -46,6 +55,7 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         self.release = release
         self.hearsBrokers = hearsBrokers
         self.settings = settings
+        self.hasRefusedSettings = hasRefusedSettings
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -56,5 +66,6 @@ public struct ControllerCondition: Codable, Equatable, Sendable {
         case release
         case hearsBrokers = "hears_brokers"
         case settings
+        case hasRefusedSettings = "refused_settings"
     }
 }

@@ -56,6 +56,29 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a refused reload is named until the file is corrected`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("refused-reload", shape) { cluster in
+                for daemon in [cluster.broker(1), cluster.controllers[0]] {
+                    func reload(isRefused: Bool) async throws {
+                        daemon.send(SIGHUP)
+                        try await eventually("the doctor and the metric agree") {
+                            let doctor = try await cluster.attempt("cluster", "doctor").output
+                            let name = #"martlet_troubles{kind="refused_settings"}"#
+                            let value = try await daemon.metric(name)
+                            return doctor.contains("refused at the last reload") == isRefused
+                                && value == (isRefused ? 1 : 0)
+                        }
+                    }
+                    try daemon.addSetting("nonsense: 1")
+                    try await reload(isRefused: true)
+                    try daemon.changeSetting("nonsense: 1", to: "")
+                    try await reload(isRefused: false)
+                }
+            }
+        }
+
         @Test func `a topic that wants more copies than there are is named`() async throws {
             var shape = ClusterShape()
             shape.brokers = 1
