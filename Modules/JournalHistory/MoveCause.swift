@@ -166,6 +166,16 @@ struct MoveCause {
                 evidence: [moved]
             )
         }
+        let unfit = near.last { entry in
+            let isOwn = entry.group == group && entry.message.hasPrefix("Handing Raft group ")
+            return isOwn || entry.isEvent(.linkSlow)
+        }
+        if let unfit {
+            return Finding(
+                text: "\(name(from)) handed over because it could not serve well",
+                evidence: [unfit]
+            )
+        }
         return Finding(text: "\(name(from)) handed over, and stayed")
     }
 

@@ -197,6 +197,13 @@ private struct Journals {
         #expect(move.cause == "broker 2 handed over, and stayed")
     }
 
+    @Test func `a slow disk or link is the cause of a handover`() throws {
+        let text = "Handing Raft group 1001 over to broker 3: the disk here is seconds behind"
+        let disk = try second("handover") { $0.broker(2, 99, text, nil, Journals.group(1001, 3)) }
+        let link = try second("handover") { $0.broker(2, 99, "the link is full", .linkSlow) }
+        for move in [disk, link] { #expect(move.cause.hasSuffix("it could not serve well")) }
+    }
+
     @Test func `a move that has ended is not the cause`() throws {
         let text = "Reassignment of orders-0: the members are complete"
         let move = try second("handover") { $0.broker(2, 99, text, nil, Journals.group(1001, 3)) }
