@@ -50,7 +50,8 @@ struct DaemonFile {
                 advice: "Mend that or add the lines above by hand, and run this again."
             )
         }
-        try write(new.text, to: path)
+        // A link stays a link: whoever manages the settings looks at the file behind it.
+        try write(new.text, to: SmallFiles.whole(path))
         Terminal.put("\(path) has got \(outcome.changed.joined(separator: ", "))\n")
         return true
     }

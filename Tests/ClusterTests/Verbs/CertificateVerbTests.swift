@@ -340,10 +340,12 @@ extension ClusterTests {
                 let isUntouched = readFile("\(etc)/brokerd.yaml") == before
                 #expect(isUntouched && desk.mode("\(etc)/tls") == 0)
                 try writeFile("\(etc)/other.yaml", "listeners:\n  client: 127.0.0.1:9095\n")
+                try #require(rename("\(etc)/brokerd.yaml", "\(etc)/linked") == 0)
+                try #require(symlink("linked", "\(etc)/brokerd.yaml") == 0)
                 let installed = try await desk.cert("install", folder, "--etc", etc)
                 #expect(installed.isSuccess, "\(installed.report)")
                 #expect(installed.output.contains("systemctl restart"), "\(installed.report)")
-                let after = readFile("\(etc)/brokerd.yaml")
+                let after = readFile("\(etc)/linked")
                 // The texts are too long for a report.
                 let comments = before.split(separator: "\n").filter { $0.hasPrefix("#") }
                 let isKept = Set(comments).isSubset(of: after.split(separator: "\n"))
