@@ -186,7 +186,9 @@ extension DelayLeader {
     private func moveIfDue() {
         guard let replica = partition.replica else { return }
         fullSince = replica.takesClientRecords ? nil : fullSince ?? replica.applied
-        let start = partition.compaction == nil ? partition.history.start : partition.highWatermark
+        // Moved bytes make no cleaning due, so without one they would only pile up.
+        let isToBeCleaned = partition.compaction != nil && partition.cleaning.dueSince != nil
+        let start = isToBeCleaned ? partition.highWatermark : partition.history.start
         guard !isMoving, let end = held.segmentEnd(notAfter: start),
             let oldest = held.messages.oldestEntry, oldest < end
         else { return }

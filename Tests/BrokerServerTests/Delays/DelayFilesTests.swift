@@ -49,4 +49,56 @@ import Testing
         }
         try await broker.stop()
     }
+
+    @Test func `a message in a compacted log is moved only for a cleaning`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let configs = [
+            "martlet.delay.enable": "true", "cleanup.policy": "compact",
+            "min.cleanable.dirty.ratio": "1",
+        ]
+        try await broker.reference.run {
+            $0.topicCreator.create(
+                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
+            )
+        }
+        await broker.waitForLeaders(of: "t")
+        let client = try await broker.client()
+        let plain = SampleRecord("b")
+        let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"]), plain])
+        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        let needed = { () async throws -> LogIndex? in
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
+        }
+        let index = try #require(await needed())
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
+            broker.shard.table.partition("t", 0)?.endSegment(now: broker.unixMilliseconds)
+        }
+        try await eventually {
+            try await broker.reference.run {
+                guard let partition = $0.shard.table.partition("t", 0) else { return false }
+                partition.delays?.leader?.tick(0)
+                return partition.retention.stateBytes > 0
+            }
+        }
+        // A move is a read and a write, and these two come after it.
+        var request = ListDelayedMessagesRequest()
+        (request.topicName, request.countMax) = ("t", 10)
+        typealias Response = ListDelayedMessagesResponse
+        _ = try await client.call(.listDelayedMessages, 0, request, Response.self)
+        _ = try await ServingTests.produce(client, "t", SampleRecord.batch([plain]))
+        #expect(try await needed() == index)
+        let rules = CompactionRules(TopicConfigs([ConfigEntry("cleanup.policy", "compact")]))
+        try await eventually {
+            try await broker.reference.run {
+                let partition = $0.shard.table.partition("t", 0)
+                partition?.compaction = rules
+                // A cleaning that comes before the move would be tried again only after a pause.
+                partition?.cleaning.notBefore = 0
+                return (partition?.replica?.log.firstIndex ?? 0) > index
+            }
+        }
+        #expect(try await needed() != nil)
+        try await broker.stop()
+    }
 }
