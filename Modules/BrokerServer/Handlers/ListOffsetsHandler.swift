@@ -276,13 +276,9 @@ enum ListOffsetsHandler {
             guard let header = RecordBatchHeader(bytes) else { return nil }
             let offset = max(header.baseOffset, start).rawValue
             let first = (offset: offset, timestamp: header.appendTime ?? header.baseTimestamp)
-            // The base timestamp is nearly always that of the first record. If it is late enough,
-            // the batch need not be opened.
-            guard
-                first.timestamp < timestamp || header.baseOffset < start || header.isCleaned
-            else {
-                return first
-            }
+            // Only the broker's time is known to be that of the first record. A producer may choose
+            // any base timestamp: KafkaJS takes the smallest one.
+            if let time = header.appendTime, time >= timestamp, !header.isCleaned { return first }
             // A batch that cannot be opened is given from its start on, so no record is missed.
             let records = records(in: bytes, header)
             return records?.withUnsafeBytes { search($0, header, timestamp, start) } ?? first

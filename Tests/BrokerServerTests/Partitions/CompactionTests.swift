@@ -167,6 +167,20 @@ import Testing
         #expect(found?.offset == 2 && found?.timestamp == 500)
     }
 
+    @Test func `the base timestamp is not taken for the time of the first record`() throws {
+        var builder = RecordBatchBuilder()
+        builder.append(key: [1], value: [], timestamp: 10)
+        let header = try #require(RecordBatchHeader(builder.build()))
+        var record: [UInt8] = [0]
+        Varint.append(20, to: &record)
+        record += [0, 2, 1, 1, 0]
+        var records: [UInt8] = []
+        Varint.append(Int64(record.count), to: &records)
+        let batch = ByteBuffer(bytes: header.batch(of: records + record))
+        let found = ListOffsetsHandler.firstRecord(at: 5, in: batch)
+        #expect(found?.offset == 0 && found?.timestamp == 30)
+    }
+
     // MARK: A whole broker
 
     /// A batch of keys with values; a nil deletes.
