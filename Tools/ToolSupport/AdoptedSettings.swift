@@ -24,7 +24,14 @@ extension ClusterClient {
 
     /// The settings that a copy lacks while it is written, and that its producers would miss.
     public static func settingsToSetLater(among settings: [String: String]) -> [String] {
-        settings.compactMap { name, value -> String? in
+        var settings = settings
+        // Kafka before 4.0 has one limit for both directions, which this cluster does not take.
+        if let limit = settings.removeValue(forKey: "message.timestamp.difference.max.ms") {
+            for name in ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"] {
+                settings[name] = settings[name] ?? limit
+            }
+        }
+        return settings.compactMap { name, value -> String? in
             if name == "martlet.delay.enable" { return value.lowercased() == "true" ? name : nil }
             let isDefault = value == "CreateTime" || Int64(value) == Int64.max
             return name.hasPrefix("message.timestamp.") && !isDefault ? "\(name)=\(value)" : nil
