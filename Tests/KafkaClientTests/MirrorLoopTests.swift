@@ -108,6 +108,31 @@ extension MirrorLoop {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `records that are sent again after a refusal are counted once`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        try await ClusterClientTests.send(["a", "b"], over: source)
+        await here.with { state in
+            // The first request notes the positions.
+            state.mischief = { api, number in
+                api == .produce && number == 2 ? .refuse(.invalidRecord) : .none
+            }
+        }
+        let lines = Lines()
+        var loop = try await MirrorLoop.ofAll(from: source, to: target)
+        loop.pauses.retry = .milliseconds(20)
+        loop.say = { line in lines.all.withLock { $0.append(line) } }
+        try await loop.run()
+        #expect(lines.count("it tries once more") == 1)
+        #expect(lines.count("copied 2 records") == 1)
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror warns of records that come between its own`() async throws {
         try await withMirror { there, here, lines in
             #expect(lines.count("warning") == 0)

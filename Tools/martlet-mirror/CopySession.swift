@@ -56,8 +56,10 @@ final class CopySession: Sendable {
     var failure: Failure? { copying.failure }
     /// Whether a copy has lost records that it had taken.
     var hasLostRecords: Bool { copying.hasLostRecords }
-    /// How many records were sent.
+    /// How many records were written, as far as the brokers have confirmed.
     var recordCount: Int { copying.recordCount }
+    /// How many records were in the copy already, behind the positions at the start.
+    var foundCount: Int { copying.foundCount }
     /// How far each partition is.
     var progress: [PartitionName: CopyProgress] { copying.progress }
     /// How many records there wait to be copied, as far as brokers have told.
@@ -97,6 +99,7 @@ private final class Copying: Sendable {
         let end: Int64
         /// The end of the source, as the last answer had it.
         var sourceEnd: Int64 = 0
+        var foundCount = 0
     }
 
     private struct State {
@@ -147,6 +150,7 @@ private final class Copying: Sendable {
         state.withLock { state in state.partitions.values.contains { $0.progress.hasLostRecords } }
     }
     var recordCount: Int { state.withLock { $0.recordCount } }
+    var foundCount: Int { state.withLock { $0.partitions.values.reduce(0) { $0 + $1.foundCount } } }
     var progress: [PartitionName: CopyProgress] {
         state.withLock { $0.partitions.mapValues(\.progress) }
     }
@@ -173,9 +177,11 @@ private final class Copying: Sendable {
         case .batch(let batch):
             do throws(KafkaClientError) {
                 for copy in try copies(batch) {
+                    // The report tells both: the count in the upper half, the size in the lower.
+                    let tag = UInt64(copy.recordCount) << 32 | UInt64(copy.size)
                     producer.onLoop {
                         // A producer that was closed has reported why.
-                        _ = $0.append(copy, to: batch.partition, tag: UInt64(copy.size))
+                        _ = $0.append(copy, to: batch.partition, tag: tag)
                     }
                 }
             } catch {
@@ -212,7 +218,6 @@ private final class Copying: Sendable {
             if parts.isEmpty { partition.progress.skip(to: batch.next) }
             for part in parts {
                 partition.progress.send(part.copy, next: part.next)
-                state.recordCount += part.copy.recordCount
                 state.bytesInFlight += part.copy.size
             }
             if state.bytesInFlight > Self.bytesInFlightMax, !state.isPaused {
@@ -233,6 +238,7 @@ private final class Copying: Sendable {
         for record in try batch.records() {
             guard let place = partition.tail.find(record) else { return record.offset }
             partition.progress.found(record.offset, at: place)
+            partition.foundCount += 1
         }
         return batch.next
     }
@@ -247,8 +253,9 @@ private final class Copying: Sendable {
 
     func take(_ report: DeliveryReport, of producer: LoopProducer) {
         let isPosition = report.partition.topic == PositionTopic.name
+        let tag = report.tags.first ?? 0
         let isFirstFailure = state.withLock { state in
-            if !isPosition { state.bytesInFlight -= Int(report.tags.first ?? 0) }
+            if !isPosition { state.bytesInFlight -= Int(tag & 0xffff_ffff) }
             guard !state.hasLostBatch else { return false }
             if let error = report.error {
                 state.hasLostBatch = true
@@ -262,6 +269,7 @@ private final class Copying: Sendable {
             }
             guard !isPosition else { return false }
             state.partitions[report.partition]?.progress.written(at: report.baseOffset)
+            state.recordCount += Int(tag >> 32)
             if state.isPaused, state.bytesInFlight < Self.bytesInFlightMax / 2 {
                 state.isPaused = false
                 state.consumer?.pause(false)

@@ -37,6 +37,8 @@ struct MirrorLoop {
     private var tombstones = MissedTombstones()
     private var otherWriters = OtherWriters()
     private var copiedRecords = 0
+    /// Whether a session has failed: the next one may find records that it wrote unconfirmed.
+    private var hasFailed = false
     /// How often compaction has put off the end.
     private var extraPasses = 0
     /// The last time of which all records are copied, or when the mirror began.
@@ -200,7 +202,7 @@ struct MirrorLoop {
                 try await groups?.copy(session.progress, looksForGap: true)
                 next = try await extraPass(after: session.progress, found)
             }
-            copiedRecords += session.recordCount
+            copiedRecords += session.recordCount + (hasFailed ? session.foundCount : 0)
             await session.close()
             if let next { found = next }
             return next == nil
@@ -209,7 +211,8 @@ struct MirrorLoop {
             await session.stop()
             await session.flush()
             await session.close()
-            copiedRecords += session.recordCount
+            copiedRecords += session.recordCount + (hasFailed ? session.foundCount : 0)
+            hasFailed = true
             for (name, progress) in session.progress {
                 positions[name] = CopyPosition(progress, topics: found.ids(of: name.topic))
             }
