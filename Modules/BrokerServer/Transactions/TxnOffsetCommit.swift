@@ -82,6 +82,10 @@ extension TxnOffsetCommitResponse {
                 if version >= 4, result.errorCode == KafkaError.invalidTransactionState.rawValue {
                     result.errorCode = KafkaError.transactionAbortable.rawValue
                 }
+                // Java's client before 2.0.1 gives up at this error, so Kafka replaces it, too.
+                if version < 2, result.errorCode == KafkaError.coordinatorLoadInProgress.rawValue {
+                    result.errorCode = KafkaError.coordinatorNotAvailable.rawValue
+                }
                 return result
             }
             return one

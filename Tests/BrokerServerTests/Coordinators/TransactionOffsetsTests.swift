@@ -218,6 +218,20 @@ struct TransactionOffsetsTests {
             #expect(replica.table.unreadableRecords == 0)
         }
     }
+
+    @Test func `old clients are not told that the coordinator is loading`() {
+        var response = OffsetCommitResponse()
+        response.topics = [.init()]
+        response.topics[0].partitions = [.init()]
+        response.topics[0].partitions[0].errorCode = KafkaError.coordinatorLoadInProgress.rawValue
+        let codes = (Int16(0)...2).map {
+            TxnOffsetCommitResponse(response, version: $0).topics[0].partitions[0].errorCode
+        }
+        let told: [KafkaError] = [
+            .coordinatorNotAvailable, .coordinatorNotAvailable, .coordinatorLoadInProgress,
+        ]
+        #expect(codes == told.map(\.rawValue))
+    }
 }
 
 /// SplitMix64.
