@@ -208,6 +208,11 @@ public struct FetchedBatch: Sendable {
         var batches: [FetchedBatch] = []
         var transactions = AbortedTransactions(aborted)
         var rest = records
+        // An older format has its number in the same place, and may be shorter than a header.
+        if let magic = rest.getInteger(at: rest.readerIndex + 16, as: UInt8.self), magic < 2 {
+            let message = "\(partition) has records in a format from before Kafka 0.11"
+            throw .refused(.unsupportedForMessageFormat, message: message)
+        }
         while rest.readableBytes >= RecordBatchHeader.size {
             guard let header = rest.withUnsafeReadableBytes({ RecordBatchHeader($0) }),
                 header.length >= Int32(RecordBatchHeader.size - RecordBatchHeader.lengthPrefix),

@@ -163,6 +163,19 @@ private final class Gathered: Sendable {
         await broker.stop()
     }
 
+    @Test func `records of an old format are not called damaged`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        try await ClusterClientTests.send(["a"], over: client)
+        await broker.with { $0.topics["orders"]?[0].batches[0][16] = 1 }
+        let (consumer, gathered) = await Self.consume(client, from: 0)
+        await gathered.wait(for: 1)
+        let message = "orders-0 has records in a format from before Kafka 0.11"
+        #expect(gathered.failures.first == .refused(.unsupportedForMessageFormat, message: message))
+        await consumer.stop()
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a damaged batch is an error and not a record`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         try await ClusterClientTests.send(["a", "b"], over: client)
