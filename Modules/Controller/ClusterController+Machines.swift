@@ -206,7 +206,7 @@ extension ClusterController {
         }
     }
 
-    /// What is wrong with the disks and settings of controllers, and with the clocks of all daemons.
+    /// What is wrong with controllers' disks and settings, and with the clocks of all daemons.
     var machineTroubles: [TroubleReport] {
         guard var watch = leaderState?.machines else { return [] }
         let own = kept(clock.unixMilliseconds)

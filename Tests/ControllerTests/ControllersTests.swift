@@ -352,15 +352,13 @@ import Testing
         #expect(found[0] == "the disk of controller 1 is nearly full")
         #expect(found[1] == "the disk of controller 2 is full")
         #expect(found[2].hasPrefix("the clock of controller 2") && found[2].contains("behind"))
-        let stuck = ControllerCondition(diskState: 2, unixMilliseconds: 0, hasHangingWrites: true)
-        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: stuck))
-        try await world.settle { try await troubles().contains { $0.hasPrefix("writes to") } }
-        let failing = ControllerCondition(diskState: 2, unixMilliseconds: 0, failsToRead: true)
-        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: failing))
-        try await world.settle { try await troubles().contains { $0.hasPrefix("reads from") } }
-        let told = ControllerCondition(diskState: 2, unixMilliseconds: 0, hasRefusedSettings: true)
-        world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: told))
-        try await world.settle { try await troubles().contains { $0.hasPrefix("the settings") } }
+        var all = [condition, condition, condition]
+        (all[0].hasHangingWrites, all[1].failsToRead) = (true, true)
+        all[2].hasRefusedSettings = true
+        for (told, words) in zip(all, ["writes to", "reads from", "the settings"]) {
+            world.brokers.answer(at: "c2:9190", ControllerDiscoverResponse(condition: told))
+            try await world.settle { try await troubles().contains { $0.hasPrefix(words) } }
+        }
         world.brokers.answer(at: "c2:9190", nil)
         try await world.settle { try await troubles().count == 1 }
     }
