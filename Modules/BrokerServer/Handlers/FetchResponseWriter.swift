@@ -129,7 +129,9 @@ struct FetchResponseWriter {
         let mayTell = item.error == .none || item.error == .offsetOutOfRange
         let watermark = mayTell ? item.highWatermark : -1
         writer.writeInteger(item.partitionID)
-        writer.writeInteger(item.error.rawValue)
+        // Clients know this error only from version 6 on. Kafka replaces it in the same way.
+        let isUnknown = item.error == .kafkaStorageError && version < 6
+        writer.writeInteger((isUnknown ? .notLeaderOrFollower : item.error).rawValue)
         if item.error != .none { hasError = true }
         writer.writeInteger(watermark)
         writer.writeInteger(mayTell ? item.lastStableOffset : -1)

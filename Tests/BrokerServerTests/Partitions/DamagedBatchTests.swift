@@ -115,6 +115,8 @@ import Testing
         let request = ServingTests.fetchRequest("t", 2)
         let refused = try await ServingTests.fetch(client, request)
         #expect(refused.errorCode == KafkaError.kafkaStorageError.rawValue)
+        let old = try await ServingTests.fetch(client, request, version: 5)
+        #expect(old.errorCode == KafkaError.notLeaderOrFollower.rawValue)
         // The bad sector moves behind the end of the file.
         broker.files.breakSector(of: path, at: 1 << 30)
         #expect(try await ServingTests.fetch(client, request).errorCode == 0)
