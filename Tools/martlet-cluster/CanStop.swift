@@ -14,7 +14,8 @@ struct CanStop: ToolCommand {
             lost it already and need this broker to get it back; these are named. A broker with \
             a full disk, writes that hang or an expired peer certificate does not count for a \
             quorum. The answer is also no for a broker that the cluster hears and this tool \
-            does not, and if min.insync.replicas needs it until another one is back. \
+            does not, and if min.insync.replicas needs it until another one is back. It is no for \
+            a daemon that would not start again because a reload has refused its settings. \
             A daemon that is asked to stop waits (stop_wait_ms) while there is a \
             quorum to be kept. For restarts one after the other:
             until martlet cluster can-stop 2; do sleep 1; done
@@ -67,6 +68,8 @@ struct CanStop: ToolCommand {
             guard holds else { throw ToolFailure(.usage, "there is no broker \(id)") }
             return print("yes: broker \(id) is away already")
         }
+        let troubles = description.brokers.first { $0.id == id }?.condition?.troubles ?? []
+        try judgeSettings(of: "broker \(id)", troubles)
         let lost = description.leaderlessPartitions(ofBroker: id)
         guard lost.isEmpty else {
             let partitions = "\(Words.count(lost.count, "partition")) of broker \(id)"
@@ -176,6 +179,17 @@ struct CanStop: ToolCommand {
         )
     }
 
+    /// Refuses to let a daemon stop that would stay down; only the words of a trouble tell that.
+    private func judgeSettings(of daemon: String, _ troubles: [DaemonTrouble]) throws {
+        guard troubles.contains(where: { $0.what.hasSuffix("refused at the last reload") }) else {
+            return
+        }
+        throw no(
+            "\(daemon) would not start again (its settings file was refused; "
+                + "see martlet cluster doctor)"
+        )
+    }
+
     /// Prints a refusal, and returns the status to end with.
     private func no(_ reason: String) -> ExitCode {
         print(AdvisedCommands.naming(in: "no: \(reason)"))
@@ -197,6 +211,8 @@ struct CanStop: ToolCommand {
         guard let known = quorum.controllers.first(where: { $0.id == id }) else {
             throw ToolFailure(.usage, "there is no controller \(id)")
         }
+        let name = "controller \(id)"
+        try judgeSettings(of: name, quorum.troubles.filter { $0.what.contains(" \(name) ") })
         let missing = quorum.missing(withoutController: id)
         guard missing.isEmpty else {
             throw no(

@@ -14,7 +14,8 @@ public struct TroubleReport: Codable, Equatable, Sendable {
     /// What to do about a daemon whose last reload has refused its settings file.
     public static let refusedSettingsAdvice = """
         It runs on with the settings of before. Do not restart it: it would stay down. Its journal \
-        names the mistake. Correct the file, and reload the daemon again (systemctl reload).
+        names the mistake. Correct the file, try it with the daemon's --check-config, and reload \
+        the daemon again (systemctl reload).
         """
 }
 

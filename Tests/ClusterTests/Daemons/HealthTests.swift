@@ -70,6 +70,12 @@ extension ClusterTests {
                             return doctor.contains("refused at the last reload") == isRefused
                                 && value == (isRefused ? 1 : 0)
                         }
+                        try await eventually("can-stop agrees") {
+                            let options = daemon === cluster.broker(1) ? [] : ["--controller"]
+                            let answer = try await cluster.canStop(1, options)
+                            return isRefused
+                                ? answer.output.contains("would not start again") : answer.isSuccess
+                        }
                     }
                     try daemon.addSetting("nonsense: 1")
                     try await reload(isRefused: true)
