@@ -29,8 +29,8 @@ final class DelayLeader {
     private var isMoving = false
     /// The move must still write at least this many bytes before the oldest segment can go.
     private var bytesToMove = 0
-    /// When messages were last moved, and how many bytes the partition had applied by then.
-    private var lastMove: (time: Int64, bytes: UInt64)?
+    /// When this leader last moved messages; Unix milliseconds.
+    var lastMove: Int64?
     /// The last applied entry when the disks were found full; nil while they have room.
     private var fullSince: LogIndex?
 
@@ -186,9 +186,7 @@ extension DelayLeader {
     private func moveIfDue() {
         guard let replica = partition.replica else { return }
         fullSince = replica.takesClientRecords ? nil : fullSince ?? replica.applied
-        // Moved bytes make no cleaning due, so without one they would only pile up.
-        let isToBeCleaned = partition.compaction != nil && partition.cleaning.dueSince != nil
-        let start = isToBeCleaned ? partition.highWatermark : partition.history.start
+        let start = movesForCleaning ? partition.highWatermark : partition.history.start
         guard !isMoving, let end = held.segmentEnd(notAfter: start),
             let oldest = held.messages.oldestEntry, oldest < end
         else { return }
@@ -196,8 +194,8 @@ extension DelayLeader {
         // What was moved since the disks are full would win nothing by another move.
         let isUrgent = fullSince.map { oldest <= $0 } ?? false
         // A clock that is set back ends the pause.
-        if !isUrgent, let lastMove, (0..<Self.movePause).contains(now - lastMove.time),
-            writtenBytes &- lastMove.bytes < UInt64(held.bytes)
+        if !isUrgent, let lastMove, (0..<Self.movePause).contains(now - lastMove),
+            writtenBytes &- delays.bytesAtLastMove < UInt64(held.bytes)
         {
             return
         }
@@ -211,6 +209,16 @@ extension DelayLeader {
         isMoving = true
         // With little room, one segment goes before the messages of the next one are written.
         move(after: 0, before: fullSince == nil ? end : firstEnd)
+    }
+
+    /// Whether messages are to leave all ended segments, so that those can be cleaned.
+    ///
+    /// When a cleaning is due, the disk may have no room for a move. So it is done earlier, but
+    /// only after as many bytes as it writes: in a quiet log the copies would pile up.
+    private var movesForCleaning: Bool {
+        guard partition.compaction != nil else { return false }
+        return partition.cleaning.dueSince != nil
+            || writtenBytes &- delays.bytesAtLastMove >= UInt64(held.bytes)
     }
 
     /// How many bytes may still be moved.
@@ -249,7 +257,7 @@ extension DelayLeader {
 
     private func endMove(isDone: Bool) {
         isMoving = false
-        if isDone { lastMove = (service.now(), writtenBytes) }
+        if isDone { (lastMove, delays.bytesAtLastMove) = (service.now(), writtenBytes) }
     }
 }
 

@@ -12,6 +12,8 @@ final class PartitionDelays {
     var held = HeldMessages()
     /// Writes the messages that are due; nil unless this replica is a confirmed leader.
     private(set) var leader: DelayLeader?
+    /// How many bytes the partition had applied when this replica last moved messages.
+    var bytesAtLastMove: UInt64 = 0
     private unowned let partition: Partition
     private let service: DelayService
     /// What the broker's limit knows of the messages here.

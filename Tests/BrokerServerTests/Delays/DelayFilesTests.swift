@@ -50,7 +50,9 @@ import Testing
         try await broker.stop()
     }
 
-    @Test func `a message in a compacted log is moved only for a cleaning`() async throws {
+    @Test func `a message in a quiet compacted log is moved once, and then for a cleaning`()
+        async throws
+    {
         let broker = try await TestBroker.start(shards: 1)
         let configs = [
             "martlet.delay.enable": "true", "cleanup.policy": "compact",
@@ -64,21 +66,30 @@ import Testing
         await broker.waitForLeaders(of: "t")
         let client = try await broker.client()
         let plain = SampleRecord("b")
-        let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"]), plain])
+        let waiting = SampleRecord(String(repeating: "a", count: 4_000), ["martlet-delay": "1h"])
+        let batch = try SampleRecord.batch([waiting, plain])
         #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
         let needed = { () async throws -> LogIndex? in
             try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
         }
-        let index = try #require(await needed())
+        let first = try #require(await needed())
         try await broker.reference.run { broker in
             (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
             broker.shard.table.partition("t", 0)?.endSegment(now: broker.unixMilliseconds)
         }
+        try await eventually { try await needed() != first }
+        let index = try #require(await needed())
+        _ = try await ServingTests.produce(client, "t", SampleRecord.batch([plain]))
+        try await broker.reference.run {
+            $0.shard.table.partition("t", 0)?.endSegment(now: $0.unixMilliseconds)
+        }
         try await eventually {
             try await broker.reference.run {
-                guard let partition = $0.shard.table.partition("t", 0) else { return false }
-                partition.delays?.leader?.tick(0)
-                return partition.retention.stateBytes > 0
+                let delays = $0.shard.table.partition("t", 0)?.delays
+                // As after an hour, or with a new leader.
+                delays?.leader?.lastMove = nil
+                delays?.leader?.tick(0)
+                return delays?.held.segmentEnd(after: index) != nil
             }
         }
         // A move is a read and a write, and these two come after it.
@@ -88,7 +99,10 @@ import Testing
         _ = try await client.call(.listDelayedMessages, 0, request, Response.self)
         _ = try await ServingTests.produce(client, "t", SampleRecord.batch([plain]))
         #expect(try await needed() == index)
-        let rules = CompactionRules(TopicConfigs([ConfigEntry("cleanup.policy", "compact")]))
+        let eager = [
+            ConfigEntry("cleanup.policy", "compact"), ConfigEntry("min.cleanable.dirty.ratio", "0"),
+        ]
+        let rules = CompactionRules(TopicConfigs(eager))
         try await eventually {
             try await broker.reference.run {
                 let partition = $0.shard.table.partition("t", 0)
