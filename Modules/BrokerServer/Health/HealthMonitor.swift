@@ -80,6 +80,12 @@ final class HealthMonitor {
         for one in shard.table.all where one.replica?.lookForStall() == true {
             shard.shared.limits.troubles.note(.stalledCopy(topic: one.topic, partition: one.id))
         }
+        // A restart may follow a reload at once.
+        if shard.options.hasRefusedSettings() {
+            shard.shared.limits.troubles.note(.refusedSettings)
+        } else {
+            shard.shared.limits.troubles.end(.refusedSettings)
+        }
         let before = troubles
         troubles = shard.shared.limits.troubles.current()
         guard shard.others.number == 0 else { return }

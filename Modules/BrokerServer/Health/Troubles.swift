@@ -316,11 +316,6 @@ extension Shard {
             troubles.note(.compaction(topic: partition.topic, partition: partition.id))
         }
         guard others.number == 0 else { return }
-        if options.hasRefusedSettings() {
-            troubles.note(.refusedSettings)
-        } else {
-            troubles.end(.refusedSettings)
-        }
         let expired = options.certificates().filter { $0.isOwnAndExpired(at: unixMilliseconds) }
         // Whoever has just renewed them must not be told for a minute to do it again.
         guard !expired.isEmpty else { return troubles.end(.certificate) }
