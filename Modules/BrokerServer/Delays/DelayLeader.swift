@@ -27,6 +27,8 @@ final class DelayLeader {
     /// How many messages the entries have decided that were applied meanwhile, in their order.
     private var decided: Deque<(entry: LogIndex, count: Int)> = []
     private var isMoving = false
+    /// Whether the journal says that there is no room for a move; it says so once in a term.
+    private var hasToldOfNoRoom = false
     /// The move must still write at least this many bytes before the oldest segment can go.
     private var bytesToMove = 0
     /// When this leader last moved messages; Unix milliseconds.
@@ -228,7 +230,11 @@ extension DelayLeader {
 
     private func move(after id: UInt64, before end: LogIndex) {
         // Half a move frees nothing, and takes the room that is needed to cancel the messages.
-        guard bytesToMove <= roomForMove else { return endMove(isDone: false) }
+        guard bytesToMove <= roomForMove else {
+            if !hasToldOfNoRoom { service.tellOfNoRoomToMove(in: partition) }
+            hasToldOfNoRoom = true
+            return endMove(isDone: false)
+        }
         var (messages, bytes) = ([HeldMessage](), 0)
         held.messages.visit(after: id, before: end) { message in
             messages.append(message)
