@@ -27,12 +27,12 @@ final class DelayLeader {
     /// How many messages the entries have decided that were applied meanwhile, in their order.
     private var decided: Deque<(entry: LogIndex, count: Int)> = []
     private var isMoving = false
-    /// Whether the journal says that there is no room for a move; it says so once in a term.
-    private var hasToldOfNoRoom = false
     /// The move must still write at least this many bytes before the oldest segment can go.
     private var bytesToMove = 0
     /// When this leader last moved messages; Unix milliseconds.
     var lastMove: Int64?
+    /// Asks how many bytes are free on a replica's disk; tests give another answer.
+    var diskBytesFree: (Replica) -> Int = { $0.diskBytesFree }
     /// The last applied entry when the disks were found full; nil while they have room.
     private var fullSince: LogIndex?
 
@@ -226,13 +226,14 @@ extension DelayLeader {
     /// How many bytes may still be moved.
     ///
     /// For one step there is the reserve.
-    private var roomForMove: Int { max(partition.replica?.diskBytesFree ?? 0, Self.moveBytesMax) }
+    private var roomForMove: Int {
+        max(partition.replica.map(diskBytesFree) ?? 0, Self.moveBytesMax)
+    }
 
     private func move(after id: UInt64, before end: LogIndex) {
         // Half a move frees nothing, and takes the room that is needed to cancel the messages.
         guard bytesToMove <= roomForMove else {
-            if !hasToldOfNoRoom { service.tellOfNoRoomToMove(in: partition) }
-            hasToldOfNoRoom = true
+            noteLackOfRoom()
             return endMove(isDone: false)
         }
         var (messages, bytes) = ([HeldMessage](), 0)
@@ -256,6 +257,15 @@ extension DelayLeader {
                 self?.move(after: last.id, before: end)
             }
         }
+    }
+
+    /// Asks for attention, unless the move was an early one for which nothing waits yet.
+    private func noteLackOfRoom() {
+        let unneeded = held.segmentEnd(notAfter: partition.history.start) ?? 0
+        let holdsUpDeletion = held.messages.oldestEntry.map { $0 < unneeded } ?? false
+        guard holdsUpDeletion || partition.cleaning.dueSince != nil else { return }
+        let trouble = Trouble.unmovedMessages(topic: partition.topic, partition: partition.id)
+        partition.produces.shard.shared.limits.troubles.note(trouble)
     }
 
     /// The bytes of records and notes since the process started, without those of moves.

@@ -287,18 +287,6 @@ extension DelayService {
         )
     }
 
-    /// Tells that waiting messages keep old segments, since they cannot be moved.
-    func tellOfNoRoomToMove(in partition: Partition) {
-        logger.warning(
-            """
-            Old segments of \(partition.topic)-\(partition.id) are not deleted or compacted: the \
-            disk has no room to move the delayed messages that wait in them. Make room, or \
-            cancel some (martlet delayed)
-            """,
-            metadata: fields(partition)
-        )
-    }
-
     func tellOfRemoved(_ count: Int, in partition: Partition) {
         logger.error(
             """

@@ -19,6 +19,8 @@ enum Trouble: Equatable, Sendable {
     case shareGroups(topic: String, partition: Int32)
     /// The broker holds as many delayed messages as it may.
     case delayedMessages
+    /// Delayed messages keep old segments of a partition, and the disk has no room to move them.
+    case unmovedMessages(topic: String, partition: Int32)
     /// New connections are refused, from whichever address.
     case connections(ConnectionLimits.Refusal)
     /// Short requests wait, because other clients hold the memory.
@@ -78,7 +80,7 @@ enum Trouble: Equatable, Sendable {
         case .groups: .groups
         case .transactionalIDs: .transactionalIDs
         case .shareGroups: .shareGroups
-        case .delayedMessages: .delayedMessages
+        case .delayedMessages, .unmovedMessages: .delayedMessages
         case .connections: .connections
         case .clientMemory: .clientMemory
         case .compaction: .compaction
@@ -101,6 +103,7 @@ enum Trouble: Equatable, Sendable {
         switch self {
         case .shareGroups(let topic, _), .compaction(let topic, _), .lostState(let topic, _): topic
         case .stalledCopy(let topic, _), .otherMembers(let topic, _): topic
+        case .unmovedMessages(let topic, _): topic
         default: nil
         }
     }
@@ -115,6 +118,8 @@ enum Trouble: Equatable, Sendable {
                 + "transactions with many partitions"
         case .shareGroups(let topic, let number): "\(topic)-\(number) refuses new share groups"
         case .delayedMessages: "there is no room for more delayed messages and retries"
+        case .unmovedMessages(let topic, let number):
+            "there is no room on its disk to move the delayed messages of \(topic)-\(number)"
         case .connections(let refusal): "new clients are refused: \(refusal)"
         case .clientMemory: "requests wait, because client_memory_bytes is used up"
         case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"
@@ -155,6 +160,9 @@ enum Trouble: Equatable, Sendable {
                 + "martlet group delete NAME"
         case .delayedMessages:
             "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max."
+        case .unmovedMessages(let topic, _):
+            "Until then the partition's old segments are not deleted or compacted. Make room, or "
+                + "cancel some messages: martlet delayed list \(topic)"
         case .connections:
             "ss -Htn on its machine shows who is connected. Stop clients that leave connections "
                 + "open, add brokers, or raise LimitNOFILE= if that is the limit."

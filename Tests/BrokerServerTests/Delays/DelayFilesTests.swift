@@ -115,4 +115,41 @@ import Testing
         #expect(try await needed() != nil)
         try await broker.stop()
     }
+
+    @Test func `messages that have no room to move ask for attention`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let configs = ["martlet.delay.enable": "true"]
+        try await broker.reference.run {
+            $0.topicCreator.create(
+                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
+            )
+        }
+        await broker.waitForLeaders(of: "t")
+        let client = try await broker.client()
+        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
+        for _ in 0..<3 {
+            let batch = try SampleRecord.batch([large, SampleRecord("b")])
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        }
+        let needed = { () async throws -> LogIndex? in
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
+        }
+        let first = try #require(await needed())
+        try await broker.reference.run { broker in
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.delays?.leader?.diskBytesFree = { _ in 0 }
+            partition?.endSegment(now: broker.unixMilliseconds)
+            partition?.deleteRecords(before: -1) { _ in }
+        }
+        try await eventually {
+            try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
+                == [.unmovedMessages(topic: "t", partition: 0)]
+        }
+        #expect(try await needed() == first)
+        try await broker.reference.run {
+            $0.shard.table.partition("t", 0)?.delays?.leader?.diskBytesFree = { _ in .max }
+        }
+        try await eventually { try await needed() != first }
+        try await broker.stop()
+    }
 }
