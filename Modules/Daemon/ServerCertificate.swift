@@ -30,20 +30,32 @@ extension DaemonSettings {
         }
     }
 
-    /// Looks at what only a start would find otherwise: ports, networks, rules and certificates.
+    /// Looks at what only a start would find otherwise, and at what a start lets pass.
     func validate() throws(DaemonFailure) {
+        // Only the unit itself has its credentials.
+        let hasCredentials = ServiceManager.credentialsDirectory != nil
+        let peer = try checkStart(hasCredentials: hasCredentials)
+        if let error = peer?.wrongURI {
+            throw DaemonFailure(status: .config, reason: "peer_tls: \(error)")
+        }
+        let networks = (self as? BrokerSettings)?.console.networks ?? []
+        do throws(SecurityError) { _ = try IPAllowList(texts: networks) } catch {
+            throw DaemonFailure(status: .config, reason: "console.networks: \(error)")
+        }
+    }
+
+    /// Looks at what would make a start fail: ports, networks, rules, keys and certificates.
+    ///
+    /// - Parameter hasCredentials: Whether credentials of the unit are read, too.
+    /// - Returns: the certificate for other daemons, if one was read.
+    @discardableResult
+    public func checkStart(hasCredentials: Bool) throws(DaemonFailure) -> TLSIdentity? {
         guard !dataDirectory.isEmpty else {
             throw DaemonFailure(status: .config, reason: "data_directory is empty: name a folder")
         }
         if let listenerConflict { throw DaemonFailure(status: .config, reason: listenerConflict) }
         _ = try PeerAccess(peers)
         _ = try readPrincipalRules()
-        let networks = (self as? BrokerSettings)?.console.networks ?? []
-        do throws(SecurityError) { _ = try IPAllowList(texts: networks) } catch {
-            throw DaemonFailure(status: .config, reason: "console.networks: \(error)")
-        }
-        // Only the unit itself has its credentials.
-        let hasCredentials = ServiceManager.credentialsDirectory != nil
         if let broker = self as? BrokerSettings,
             broker.canReadTokenRules(hasCredentials: hasCredentials)
         {
@@ -56,11 +68,10 @@ extension DaemonSettings {
             _ = try readServerCertificate()
         }
         let peer = peers.tls
-        if canRead(peer.certificate, peer.key, peer.authorities, peer.revoked) {
-            if let error = try readPeerCertificate()?.wrongURI {
-                throw DaemonFailure(status: .config, reason: "peer_tls: \(error)")
-            }
+        guard canRead(peer.certificate, peer.key, peer.authorities, peer.revoked) else {
+            return nil
         }
+        return try readPeerCertificate()
     }
 }
 

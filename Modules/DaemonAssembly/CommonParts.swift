@@ -145,12 +145,17 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
 
     /// What `systemctl reload` does: these keys count at once, all others from the next start.
     func settingsReload() -> SettingsReload<RoleSettings> {
-        SettingsReload(
+        let live: Set = ["log_level", "peer_allow_list", "peer_networks"]
+        return SettingsReload(
             settings,
-            live: ["log_level", "peer_allow_list", "peer_networks"],
+            live: live,
             load: { [start] in try start.loadSettings() },
             changed: { new, old in new.keysChanged(since: old) },
             apply: { [self] new, running in
+                // The others need a restart, which must not fail. Only it brings new credentials.
+                if !live.isSuperset(of: new.keysChanged(since: running)) {
+                    try new.checkStart(hasCredentials: false)
+                }
                 let access = try PeerAccess(new.peers)
                 let server = peerServer.withLock { $0 }
                 server?.use(access.allowList)

@@ -81,6 +81,12 @@ extension ClusterTests {
                     try await reload(isRefused: true)
                     try daemon.changeSetting("nonsense: 1", to: "")
                     try await reload(isRefused: false)
+                    // Only a start would need this certificate.
+                    let lacking = "http_tls: true\ntls: {certificate: /missing.crt}"
+                    try daemon.addSetting(lacking)
+                    try await reload(isRefused: true)
+                    try daemon.changeSetting(lacking, to: "")
+                    try await reload(isRefused: false)
                 }
             }
         }
