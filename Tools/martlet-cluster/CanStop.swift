@@ -65,7 +65,9 @@ struct CanStop: ToolCommand {
         }
         let holds = description.topics.flatMap(\.partitions).contains { $0.replicas.contains(id) }
         guard description.brokers.contains(where: { $0.id == id }) else {
-            guard holds else { throw ToolFailure(.usage, "there is no broker \(id)") }
+            if !holds, await client.brokerAddresses()[id] == nil {
+                throw ToolFailure(.usage, "there is no broker \(id)")
+            }
             return print("yes: broker \(id) is away already")
         }
         let troubles = description.brokers.first { $0.id == id }?.condition?.troubles ?? []

@@ -145,8 +145,8 @@ struct Status: ToolCommand {
                 String(behind[broker.id, default: 0]), broker.condition?.release ?? "-",
             ])
         }
-        // A broker that is away is known by the copies that it holds.
-        let away = Set(holds.keys).subtracting(cluster.brokers.map(\.id))
+        // A broker that is too old to tell the addresses still tells who holds copies.
+        let away = Set(holds.keys).union(addresses.keys).subtracting(cluster.brokers.map(\.id))
         for id in away.sorted() {
             let state = cluster.unreachedBrokers.contains(id) ? "(no answer here)" : "(away)"
             table.add([

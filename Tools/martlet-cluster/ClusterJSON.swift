@@ -63,7 +63,8 @@ struct ClusterJSON: Encodable {
         clusterID = report.cluster.clusterID
         health = HealthJSON(report)
         brokers = Self.brokers(report)
-        brokersAway = report.brokersAway
+        brokersAway = Set(report.brokersAway).union(report.addresses.keys)
+            .subtracting(brokers.map(\.id)).sorted()
         brokersDecommissioned = report.leavingBrokers
         let quorum = try? report.controllers.get()
         controllers = (quorum?.controllers ?? []).map {

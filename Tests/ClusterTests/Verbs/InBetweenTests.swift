@@ -1,0 +1,35 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    @Suite("What verbs say of a cluster that is neither at rest nor broken")
+    struct InBetweenTests {
+        /// Gives the topic `one` its only copy on broker 1, and stops the empty broker 3.
+        private func prepare(_ cluster: TestCluster) async throws {
+            try await cluster.succeed("topic", "create one --replication-factor 1")
+            try await cluster.succeed("cluster", "reassign one --to 1")
+            #expect(try await cluster.broker(3).stop() == .status(0))
+        }
+
+        /// What a verb prints as JSON, without white space.
+        private func json(_ cluster: TestCluster, _ verb: String, _ words: String) async throws
+            -> String
+        {
+            try await cluster.succeed(verb, "\(words) --json").filter { !$0.isWhitespace }
+        }
+
+        @Test func `a broker without copies is named while it is away`() async throws {
+            try await TestCluster.run("empty-away") { cluster in
+                try await prepare(cluster)
+                try await eventually("the status names it") {
+                    try await cluster.succeed("cluster", "status").contains("(away)")
+                }
+                let status = try await json(cluster, "cluster", "status")
+                #expect(status.contains(#""brokers_away":[3]"#), "\(status)")
+                let answer = try await cluster.succeed("cluster", "can-stop 3")
+                #expect(answer == "yes: broker 3 is away already\n")
+                #expect(try await cluster.attempt("cluster", "can-stop 9").exit == .status(64))
+            }
+        }
+    }
+}
