@@ -37,6 +37,21 @@ struct ClusterJSON: Encodable {
         }
     }
 
+    /// A partition whose copies are being moved.
+    struct Move: Encodable {
+        var topic: String
+        var partition: Int32
+        /// The old and the new copies.
+        var replicas: [Int32]
+        var adding: [Int32]
+        var removing: [Int32]
+
+        init(_ move: ReassignmentDescription) {
+            (topic, partition) = (move.partition.topic, move.partition.partition)
+            (replicas, adding, removing) = (move.replicas, move.adding, move.removing)
+        }
+    }
+
     /// A data directory of a broker; sizes are in bytes.
     struct Disk: Encodable {
         var broker: Int32
@@ -56,6 +71,7 @@ struct ClusterJSON: Encodable {
     var controllers: [Controller]
     var withoutLeader: [Shortage]
     var underReplicated: [Shortage]
+    var moves: [Move]
     /// Only with `--disks`.
     var disks: [Disk]?
 
@@ -79,6 +95,7 @@ struct ClusterJSON: Encodable {
         }
         withoutLeader = report.leaderless.map(Shortage.init)
         underReplicated = report.underReplicated.map(Shortage.init)
+        moves = report.moves.map(Move.init)
         disks = report.directories?.map {
             Disk(
                 broker: $0.broker,

@@ -31,5 +31,20 @@ extension ClusterTests {
                 #expect(try await cluster.attempt("cluster", "can-stop 9").exit == .status(64))
             }
         }
+
+        @Test func `the status has the moves in its JSON, too`() async throws {
+            try await TestCluster.run("moves-json") { cluster in
+                try await prepare(cluster)
+                try await eventually("nothing moves") {
+                    try await json(cluster, "cluster", "status").contains(#""moves":[]"#)
+                }
+                // A move to a broker that is away does not end.
+                try await cluster.succeed("cluster", "reassign one --to 3 --no-wait")
+                try await eventually("the move is listed") {
+                    try await json(cluster, "cluster", "status")
+                        .contains(#""moves":[{"adding":[3],"partition":0,"removing":[1],"#)
+                }
+            }
+        }
     }
 }
