@@ -72,12 +72,16 @@ struct Reassign: ToolCommand {
             if let target { await warnOfAcksAll(with: target.count, client) }
             if let target { await warnOfFullDisks(target, moves.map(\.partition), client) }
             if let target, !yes { try await ask(moves.map(\.partition), target.count, client) }
+            let draining = cancel ? await Self.leavingDecommissioned(client) : [:]
             var begun: [ReassignmentWatch] = []
             var firstError: (any Error)?
             for (move, outcome) in zip(moves, try await client.reassign(moves)) {
                 if let error = outcome.error {
                     Terminal.say("martlet cluster: cannot move '\(move.partition)'")
                     firstError = firstError ?? error
+                } else if let broker = draining[move.partition] {
+                    Terminal.say("martlet cluster: '\(move.partition)' will move again")
+                    firstError = firstError ?? Self.stillLeaving(broker)
                 } else {
                     begun.append(ReassignmentWatch(move.partition, to: move.brokers))
                 }
@@ -93,6 +97,30 @@ struct Reassign: ToolCommand {
             }
             if let firstError { throw firstError }
         }
+    }
+
+    /// The moves away from decommissioned brokers, each with such a broker.
+    ///
+    /// If one is cancelled, the controllers order it again.
+    private static func leavingDecommissioned(_ client: ClusterClient) async
+        -> [PartitionName: Int32]
+    {
+        let leaving = await client.leavingBrokers()
+        guard !leaving.isEmpty, let moves = try? await client.reassignmentsByName() else {
+            return [:]
+        }
+        return moves.compactMapValues { $0.removing.first(where: leaving.contains) }
+    }
+
+    private static func stillLeaving(_ broker: Int32) -> ToolFailure {
+        ToolFailure(
+            .refused,
+            "broker \(broker) is decommissioned, so its copies do not stay there",
+            advice: """
+                Choose their place with --to. Or let the broker stay, and then cancel the move \
+                again: martlet cluster decommission \(broker) --cancel
+                """
+        )
     }
 
     /// Names the topics that ask for more copies than they would have: the cluster allows that.

@@ -46,5 +46,16 @@ extension ClusterTests {
                 }
             }
         }
+
+        @Test func `a move from a decommissioned broker is not called cancelled`() async throws {
+            try await TestCluster.run("cancel-in-vain") { cluster in
+                try await prepare(cluster)
+                try await cluster.succeed("cluster", "reassign one --to 3 --no-wait")
+                try await cluster.succeed("cluster", "decommission 1 --no-wait")
+                let run = try await cluster.attempt("cluster", "reassign one/0 --cancel")
+                #expect(run.exit == .status(1), "\(run.report)")
+                #expect(run.errors.contains("broker 1 is decommissioned"), "\(run.report)")
+            }
+        }
     }
 }
