@@ -237,12 +237,18 @@ struct Describe: ToolCommand {
             ["partition", "leader", "epoch", "replicas", "in sync", "offline", "size", ""],
             rightAligned: [0, 1, 2, 6]
         )
+        // Only a move gives a partition more copies than its topic is meant to have.
+        let mayMove = topic.partitions.contains { $0.replicas.count > copies }
+        let moves = mayMove ? (try? await client.knownReassignments(patiently: false)) ?? [] : []
+        let coming = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
         for partition in topic.partitions {
             var remark = partition.error.map { "\($0)" } ?? ""
             if remark.isEmpty, partition.inSync.isEmpty, partition.leader >= 0 {
                 remark = "the leader does not answer here: who is in sync is not known"
             } else if remark.isEmpty, partition.inSync.count < partition.replicas.count {
-                remark = "under-replicated"
+                let adding = coming[PartitionName(topic.name, partition.id)] ?? []
+                let isWhole = partition.replicas.allSatisfy((partition.inSync + adding).contains)
+                remark = isWhole ? "reassigning" : "under-replicated"
             }
             table.add([
                 String(partition.id),

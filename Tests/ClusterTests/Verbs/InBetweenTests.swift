@@ -57,5 +57,17 @@ extension ClusterTests {
                 #expect(run.errors.contains("broker 1 is decommissioned"), "\(run.report)")
             }
         }
+
+        @Test func `a partition that lacks only its new copy is not under-replicated`()
+            async throws
+        {
+            try await TestCluster.run("only-coming") { cluster in
+                try await prepare(cluster)
+                try await cluster.succeed("cluster", "reassign one --to 3 --no-wait")
+                try await eventually("the description tells of the move") {
+                    try await cluster.succeed("topic", "describe one").contains("reassigning")
+                }
+            }
+        }
     }
 }
