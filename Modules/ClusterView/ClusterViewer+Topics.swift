@@ -16,9 +16,10 @@ extension ClusterViewer {
         try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let (survey, activity) = (try await currentSurvey(), try await currentActivity())
             let filter = NameFilter(matching)
+            let coming = await comingCopies(in: survey.cluster.topics)
             let all = survey.cluster.topics
                 .filter { (includesInternal || !$0.isInternal) && filter.takes($0.name) }
-                .map { TopicSummary($0, activity) }
+                .map { TopicSummary($0, activity, coming: coming) }
             var listing = Listing(order.sorted(all), rows)
             await addRecent(to: &listing.rows, survey)
             return listing
@@ -39,7 +40,8 @@ extension ClusterViewer {
         try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let (topic, survey) = try await find(name)
             let activity = try await currentActivity()
-            var summaries = [TopicSummary(topic, activity)]
+            let coming = await comingCopies(in: [topic])
+            var summaries = [TopicSummary(topic, activity, coming: coming)]
             await addRecent(to: &summaries, survey)
             let configs = (try? await client.configs(ofTopic: name)) ?? []
             let readers = ((try? await currentGroups())?.states ?? [])
@@ -114,14 +116,21 @@ extension TopicOrder {
 }
 
 extension TopicSummary {
-    init(_ topic: TopicDescription, _ activity: Activity) {
+    /// - Parameter coming: the brokers that get a copy in a move; these copies do not count yet.
+    init(_ topic: TopicDescription, _ activity: Activity, coming: [PartitionName: [Int32]]) {
+        func copies(of partition: PartitionDescription) -> [Int32] {
+            guard !coming.isEmpty, let new = coming[PartitionName(topic.name, partition.id)] else {
+                return partition.replicas
+            }
+            return partition.replicas.filter { !new.contains($0) }
+        }
         self.init(
             name: topic.name,
             isInternal: topic.isInternal,
             partitions: topic.partitions.count,
-            replicas: topic.partitions.lazy.map(\.replicas.count).min() ?? 0,
+            replicas: topic.partitions.map { copies(of: $0).count }.min() ?? 0,
             underReplicated: topic.partitions.count {
-                $0.leader >= 0 && $0.inSync.count < $0.replicas.count
+                $0.leader >= 0 && !copies(of: $0).allSatisfy($0.inSync.contains)
             },
             withoutLeader: topic.partitions.count { $0.leader < 0 },
             bytes: activity.topics[topic.name]?.bytes,

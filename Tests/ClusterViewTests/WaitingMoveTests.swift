@@ -55,6 +55,31 @@ import Testing
         return Finding.all(report).filter { $0.advice.contains("choose other brokers") }
     }
 
+    @Test func `a list of topics does not miss the new copy of a move`() {
+        let partitions = [[1, 2, 3], [1, 2, 4]].enumerated().map { (number, inSync: [Int32]) in
+            PartitionDescription(
+                id: Int32(number),
+                leader: 1,
+                leaderEpoch: 1,
+                replicas: [1, 2, 3, 4],
+                inSync: inSync,
+                offline: []
+            )
+        }
+        let topic = TopicDescription(
+            name: "t",
+            id: .zero,
+            isInternal: false,
+            partitions: partitions
+        )
+        let coming: [PartitionName: [Int32]] = [
+            PartitionName("t", 0): [4], PartitionName("t", 1): [4],
+        ]
+        let summary = TopicSummary(topic, Activity([:]), coming: coming)
+        #expect(summary.replicas == 3 && summary.underReplicated == 1)
+        #expect(TopicSummary(topic, Activity([:]), coming: [:]).underReplicated == 2)
+    }
+
     @Test func `a move to a broker that is away is named, with the ways out`() throws {
         let finding = try #require(findings(to: [1, 2, 4], away: [4]).first)
         #expect(finding.what == "A move waits while broker 4 is away: t: partition 0.")

@@ -13,7 +13,8 @@ struct CanStop: ToolCommand {
             quorum that they have because another one is away or behind, or if partitions have \
             lost it already and need this broker to get it back; these are named. A broker with \
             a full disk, writes that hang or an expired peer certificate does not count for a \
-            quorum. The answer is also no for a broker that the cluster hears and this tool \
+            quorum. While a copy is being moved, the answer may be no until that has ended. \
+            It is also no for a broker that the cluster hears and this tool \
             does not, and if min.insync.replicas needs it until another one is back. It is no for \
             a daemon that would not start again because a reload has refused its settings. \
             A daemon that is asked to stop waits (stop_wait_ms) while there is a \

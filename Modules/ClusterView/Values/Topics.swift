@@ -8,7 +8,7 @@ public struct TopicSummary: Encodable, Equatable, Sendable {
     public var partitions: Int
     /// How many replicas the partition with the fewest has.
     public var replicas: Int
-    /// How many partitions have a leader, and a replica that is not in sync.
+    /// How many partitions have a leader, and a replica that is neither in sync nor new in a move.
     public var underReplicated: Int
     /// How many partitions have no leader.
     public var withoutLeader: Int
