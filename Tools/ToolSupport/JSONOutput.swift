@@ -1,3 +1,4 @@
+import ArgumentParser
 import FoundationEssentials
 
 extension Terminal {
@@ -21,6 +22,14 @@ extension Terminal {
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         if snakeCase { encoder.keyEncodingStrategy = .convertToSnakeCase }
         try put(encoded: try encoder.encode(value))
+    }
+
+    /// Writes a list as JSON; if it may lack something, the tool then ends with 1.
+    ///
+    /// The list itself has no place for a warning, and a script does not read standard error.
+    public static func put(json list: [some Encodable], isWhole: Bool) throws {
+        try put(json: list)
+        if !isWhole { throw ExitCode(ToolStatus.refused.rawValue) }
     }
 
     private static func put(encoded json: Data) throws(ToolFailure) {

@@ -12,7 +12,8 @@ struct Describe: ToolCommand {
         discussion: """
             The lag is what lies between the offset that the group has committed and the end of \
             the partition. Where nothing is committed yet it is not known. A group's lag leaves \
-            out partitions whose leader does not answer; --json counts them in silent_partitions.
+            out partitions whose leader does not answer; --json counts them in silent_partitions. \
+            Without a name, --json ends with 1 while not all coordinators answer.
 
             The members of a share group share partitions. Its start is the first record that is \
             not done, and its lag counts the records that are not done, held ones included.
@@ -40,10 +41,9 @@ struct Describe: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-group") { client in
+            let listed = names.isEmpty ? try await client.listedGroups() : nil
             let wanted: [(String, GroupKind?)] =
-                names.isEmpty
-                ? try await client.listedGroups().map { ($0.name, $0.kind) }
-                : names.map { ($0, nil) }
+                listed?.groups.map { ($0.name, $0.kind) } ?? names.map { ($0, nil) }
             var reports: [GroupReport] = []
             for (name, kind) in wanted {
                 let report = try await Self.report(of: name, kind, client)
@@ -62,7 +62,8 @@ struct Describe: ToolCommand {
                 return try Self.export(partitions, failingWith: status)
             }
             if output.isJSON(cluster) {
-                return try Terminal.put(json: reports.map(GroupInDetail.init))
+                let isWhole = listed?.mayLackSome != true
+                return try Terminal.put(json: reports.map(GroupInDetail.init), isWhole: isWhole)
             }
             for (place, report) in reports.enumerated() {
                 if place > 0 { print() }

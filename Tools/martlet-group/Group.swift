@@ -21,7 +21,11 @@ struct List: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "Prints the groups' names, one a line.",
-        usage: "martlet group list [<option> ...]"
+        usage: "martlet group list [<option> ...]",
+        discussion: """
+            While not all coordinators answer, it warns that groups may be missing; with --json \
+            it then also ends with 1.
+            """
     )
 
     @Option(
@@ -59,13 +63,15 @@ struct List: ToolCommand {
     }
 
     func perform() async throws {
-        let known = try await cluster.withClient("martlet-group") { client in
+        let (known, mayLackSome) = try await cluster.withClient("martlet-group") { client in
             try await client.listedGroups()
         }
         let wanted = Set(state.map { $0.lowercased() })
         let groups = known.filter { wanted.isEmpty || wanted.contains($0.state.lowercased()) }
             .filter { kind.isEmpty || kind.contains($0.kind) }
-        if output.isJSON(cluster) { return try Terminal.put(json: groups.map(GroupInList.init)) }
+        if output.isJSON(cluster) {
+            return try Terminal.put(json: groups.map(GroupInList.init), isWhole: !mayLackSome)
+        }
         for group in groups { print(printable(group.name)) }
     }
 }
@@ -200,7 +206,7 @@ struct Delete: ToolCommand {
 
 extension ClusterClient {
     /// All groups; says so if some may be missing.
-    func listedGroups() async throws -> [ListedGroup] {
+    func listedGroups() async throws -> (groups: [ListedGroup], mayLackSome: Bool) {
         let (groups, mayLackSome) = try await groupsAndGap()
         if mayLackSome {
             Terminal.say(
@@ -208,7 +214,7 @@ extension ClusterClient {
                     + "answer; `martlet cluster doctor` says why"
             )
         }
-        return groups
+        return (groups, mayLackSome)
     }
 }
 

@@ -24,6 +24,9 @@ struct List: ToolCommand {
         discussion: """
             Consumers that read only what is committed wait for open transactions. The coordinator \
             aborts one that takes longer than its producer's transaction.timeout.ms.
+
+            While not all coordinators answer, it warns that transactions may be missing; with \
+            --json it then also ends with 1.
             """
     )
 
@@ -56,21 +59,23 @@ struct List: ToolCommand {
     }
 
     func perform() async throws {
-        let known = try await cluster.withClient("martlet-txn") { client in
+        let (known, mayLackSome) = try await cluster.withClient("martlet-txn") { client in
             let known = try await client.transactions(states: state)
-            if try await client.describe(topics: nil).lacksTransactionCoordinator {
+            let mayLackSome = try await client.describe(topics: nil).lacksTransactionCoordinator
+            if mayLackSome {
                 Terminal.say(
                     "martlet txn: warning: transactions may be missing, since not all coordinators "
                         + "answer; `martlet cluster doctor` says why"
                 )
             }
-            return known
+            return (known, mayLackSome)
         }
         let transactions = known.filter { all || !state.isEmpty || $0.isOpen }
             .sorted { ($0.start ?? .max, $0.id) < ($1.start ?? .max, $1.id) }
         let now = Terminal.wallClockMilliseconds
         if output.isJSON(cluster) {
-            return try Terminal.put(json: transactions.map { TransactionJSON($0, now: now) })
+            let list = transactions.map { TransactionJSON($0, now: now) }
+            return try Terminal.put(json: list, isWhole: !mayLackSome)
         }
         guard !transactions.isEmpty else { return }
         var table = TextTable(

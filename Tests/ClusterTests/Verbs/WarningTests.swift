@@ -83,6 +83,7 @@ extension ClusterTests {
             coordinator.send(SIGKILL)
             let list = try await run("group list", cluster)
             #expect(list.errors.contains("groups may be missing"), "\(list.report)")
+            #expect(try await run("group list --json", cluster).exit == .status(1))
             let second = try await run("backup jobs --to \(folder)", cluster)
             #expect(second.errors.contains("not all coordinators"), "\(second.report)")
             #expect(readFile("\(folder)/manifest.json").contains("\"readers\""))
