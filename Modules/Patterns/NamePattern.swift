@@ -42,8 +42,15 @@ public final class NamePattern {
         // To optimize the start, PCRE2 would search the whole code for each reference to a group.
         let quick = PCRE2_NO_AUTO_POSSESS | PCRE2_NO_START_OPTIMIZE
         let options = PCRE2_ANCHORED | PCRE2_NEVER_UTF | PCRE2_NEVER_UCP | quick
-        guard let code = pcre2_compile_8(text, text.utf8.count, options, &error, &offset, nil)
-        else { throw PatternError("\(Self.message(of: error)) at position \(offset)") }
+        var compiled = pcre2_compile_8(text, text.utf8.count, options, &error, &offset, nil)
+        if compiled == nil, error == PCRE2_ERROR_CLASS_INVALID_RANGE {
+            let (bytes, added) = Self.quotingHyphens(in: Array(text.utf8))
+            compiled = pcre2_compile_8(bytes, bytes.count, options, &error, &offset, nil)
+            offset -= added.count { $0 < offset }
+        }
+        guard let code = compiled else {
+            throw PatternError("\(Self.message(of: error)) at position \(offset)")
+        }
         var references: UInt32 = 0
         pcre2_pattern_info_8(code, UInt32(PCRE2_INFO_BACKREFMAX), &references)
         guard references == 0 else {
@@ -54,6 +61,33 @@ public final class NamePattern {
     }
 
     deinit { pcre2_code_free_8(code) }
+
+    /// Puts a backslash before each hyphen that follows a set, and tells where it has put them.
+    ///
+    /// For RE2 the hyphen in `[\w-.]` is a plain one; PCRE2 takes it for a wrong range. Outside of
+    /// brackets the backslash changes nothing.
+    private static func quotingHyphens(in bytes: [UInt8]) -> (bytes: [UInt8], added: [Int]) {
+        var (quoted, added) = ([UInt8](), [Int]())
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let isEscape = rest.first == UInt8(ascii: "\\")
+            let letter = isEscape ? rest.dropFirst().first ?? 0 : 0
+            var length = isEscape || rest.starts(with: ":]".utf8) ? 2 : 1
+            var isSet = isEscape ? "dDsSwW".utf8.contains(letter) : length == 2
+            if "pP".utf8.contains(letter) {
+                let hasBraces = rest.dropFirst(2).first == UInt8(ascii: "{")
+                length = hasBraces ? rest.prefix { $0 != UInt8(ascii: "}") }.count + 1 : 3
+                isSet = true
+            }
+            quoted += rest.prefix(length)
+            rest = rest.dropFirst(length)
+            if isSet, rest.first == UInt8(ascii: "-") {
+                added.append(quoted.count)
+                quoted.append(UInt8(ascii: "\\"))
+            }
+        }
+        return (quoted, added)
+    }
 
     /// Refuses what can keep PCRE2 busy for long within one call, which nothing interrupts.
     ///

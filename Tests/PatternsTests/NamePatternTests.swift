@@ -15,6 +15,17 @@ import Testing
         #expect(try matches("(?i)[[:alpha:]]{2}", "Ab", "a1") == ["Ab"])
     }
 
+    @Test func `a hyphen behind a set is a plain hyphen, as in RE2`() throws {
+        for set in [#"\w"#, #"\pL"#, #"\p{Ll}"#, "[:alpha:]"] {
+            #expect(try matches("[\(set)-.]+", "a-b.c", "a/b") == ["a-b.c"], "\(set)")
+        }
+        // A quoted backslash begins no set, so this range stays one.
+        #expect(try matches(#"[\d-_]\d-[\\w-z]"#, "-1-x", "a1-x", "_1--") == ["-1-x"])
+        #expect(throws: PatternError("missing closing parenthesis at position 7")) {
+            _ = try NamePattern(#"[\w-.]("#)
+        }
+    }
+
     @Test func `patterns that backtrack for ever elsewhere get the right answer`() throws {
         let long = String(repeating: "a", count: 100)
         for pattern in ["(a|aa)*b", "(a*)*b", "(.*a){12}b", "(a+)+b"] {
