@@ -112,7 +112,7 @@ extension RaftManager {
         var moving = 0
         for replica in table.replicas {
             guard let next = successor(of: replica, among: replica.voters),
-                replica.node.status.transferee == .none
+                !replica.isHandingOver
             else { continue }
             replica.transferLeadership(to: next)
             markDirty(replica)

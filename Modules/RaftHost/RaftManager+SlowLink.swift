@@ -15,7 +15,7 @@ extension RaftManager {
         // tick in which Raft gives it up, so that no new entries get in and the queue runs empty.
         for replica in table.replicas where replica.leadership.isLeader {
             guard let successor = successorOverSlowLink(of: replica),
-                replica.node.status.transferee == .none
+                !replica.isHandingOver
             else { continue }
             transferLeadership(of: replica.id, to: successor)
         }

@@ -63,6 +63,9 @@ extension Replica {
         wait(for: .committed, of: nextOffset, remember(completion))
     }
 
+    /// Whether another replica was asked to take over; nothing is appended meanwhile.
+    public var isHandingOver: Bool { core.transferee != .none }
+
     /// Whether this leader's log may hold a change of members that `configuration` does not show.
     public var hasPendingConfChange: Bool { node.lastConfChange > applied }
 

@@ -41,7 +41,8 @@ extension Partition {
         isConfirmed: Bool = false
     ) {
         let producer = batch.producer
-        guard let replica, replica.acceptsProposals else {
+        // All clients expect this error when a leader changes; some give up after any other.
+        guard let replica, replica.acceptsProposals, !replica.isHandingOver else {
             if let producer { recentRejections.note(producer) }
             return produces.end(ticket, .failed(.notLeaderOrFollower))
         }
@@ -243,7 +244,7 @@ extension ProposalOutcome {
     /// Kafka's error for a proposal that failed.
     ///
     /// A refused proposal was not appended, so the client may send it again at once.
-    /// Every client does that after `notEnoughReplicas`.
+    /// Clients with retries do that after `notEnoughReplicas`.
     var kafkaError: KafkaError {
         switch self {
         case .done: .none

@@ -1,6 +1,5 @@
 import Model
 import NIOCore
-import Raft
 import RaftHost
 import RaftLog
 import RecordBatch
@@ -38,9 +37,6 @@ extension Replica: ShareLog {
         }
         return !isRefused
     }
-
-    /// Whether another replica was asked to take over; nothing is appended meanwhile.
-    private var isHandingOver: Bool { node.status.transferee != NodeID.none }
 
     func confirmLeader(completion: @escaping (KafkaError) -> Void) {
         readBarrier { completion($0 ? .none : .notLeaderOrFollower) }

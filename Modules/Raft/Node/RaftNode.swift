@@ -51,7 +51,7 @@ public struct RaftNode: ~Copyable {
     /// The timeout that was drawn for this term and role.
     package var randomizedElectionTicks = 0
     /// Who shall lead next; none unless a transfer is under way.
-    var transferee = NodeID.none
+    public internal(set) var transferee = NodeID.none
     /// No conf change at or below this index may be unapplied when another one is proposed.
     var pendingConfIndex: LogIndex = 0
     /// The first entry of this replica's own leadership.

@@ -103,6 +103,17 @@ import Testing
         #expect(new.partition.inSyncNodes.count == 3)
     }
 
+    @Test func `a leader that hands over does not say that copies are missing`() throws {
+        manual.broker.shard.manager.transferLeadership(of: leader.replica.id, to: followers[0])
+        let client = try manual.connect()
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        manual.receive(TestClient.frame(.produce, 9, request), on: client)
+        manual.settle()
+        let errors = try manual.produced(on: client).flatMap(\.responses)
+            .flatMap(\.partitionResponses).map(\.errorCode)
+        #expect(errors == [KafkaError.notLeaderOrFollower.rawValue])
+    }
+
     @Test func `a batch is not appended while too few copies are in sync`() throws {
         let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
         func produce() throws -> [Int16] {
