@@ -10,6 +10,8 @@ public enum BackupError: Error, Equatable, Sendable, CustomStringConvertible {
     case damaged(file: String, reason: String)
     /// The manifest was not replaced, because the new one could not be read again.
     case tooLarge(file: String)
+    /// The manifest was not replaced, because no cluster can have what the new one describes.
+    case impossible(String)
     /// The file system failed.
     case disk(DiskError)
 
@@ -21,6 +23,7 @@ public enum BackupError: Error, Equatable, Sendable, CustomStringConvertible {
             "\(file) has format \(format): a later release has written it"
         case .damaged(let file, let reason): "\(file) is damaged: \(reason)"
         case .tooLarge(let file): "\(file) would become too large to be read again"
+        case .impossible(let flaw): "what the brokers say cannot be right: \(flaw)"
         case .disk(let error): "\(error)"
         }
     }

@@ -143,8 +143,16 @@ public struct BackupFolder: Sendable {
 
     /// Replaces the manifest; after a crash there is the old one or the new one.
     ///
-    /// - Throws: ``BackupError/tooLarge(file:)`` if it could not be read again; the old one stays.
+    /// - Throws: ``BackupError/tooLarge(file:)`` or ``BackupError/impossible(_:)`` if it could not
+    ///   be read again; the old one stays.
     public func save(_ manifest: BackupManifest) throws(BackupError) {
+        // Names and offsets come from brokers, and a topic's name becomes that of a folder.
+        if let flaw = manifest.flaw { throw .impossible(flaw) }
+        try write(manifest)
+    }
+
+    /// Replaces the manifest, whatever it describes.
+    func write(_ manifest: BackupManifest) throws(BackupError) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let text: Data

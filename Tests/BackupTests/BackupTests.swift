@@ -219,12 +219,12 @@ import Testing
         var hostile = manifest
         for name in ["../orders", "..", "", "a/b"] {
             hostile.topics[0].name = name
-            try folder.save(hostile)
+            try folder.write(hostile)
             #expect(throws: BackupError.self, "\(name)") { try folder.manifest() }
         }
         hostile = manifest
         hostile.topics[0].partitions[0].files[0].next = 3
-        try folder.save(hostile)
+        try folder.write(hostile)
         #expect(throws: BackupError.self) { try folder.manifest() }
         var later = manifest
         later.format = 2
@@ -245,6 +245,17 @@ import Testing
         manifest.commits[0].group += "s"
         #expect(throws: BackupError.tooLarge(file: name)) { try folder.save(manifest) }
         #expect(try folder.manifest() == old)
+    }
+
+    @Test func `what no cluster can have does not replace a manifest`() throws {
+        let (folder, manifest) = try Self.make(MemoryFiles(), batches: 1)
+        var hostile = manifest
+        hostile.topics[0].name = "../../orders"
+        #expect(throws: BackupError.impossible("topic '../../orders'")) { try folder.save(hostile) }
+        hostile = manifest
+        hostile.topics[0].partitions[0].end = .max
+        #expect(throws: BackupError.impossible("partition orders-0")) { try folder.save(hostile) }
+        #expect(try folder.manifest() == manifest)
     }
 
     @Test func `only folders that are new and empty are taken back`() throws {

@@ -111,6 +111,7 @@ struct BackUp: ToolCommand {
             Without this file the backup can be neither continued nor restored. Put back a copy \
             of it, or choose another folder. Keep this one: its .log files hold the records.
             """
+        case .impossible: "What was copied before is kept. Check who answers at that address."
         case .unknownFormat: "Use that release, or choose another folder."
         default: "What was copied before is kept: run the same command again."
         }

@@ -222,6 +222,7 @@ final class BackupRun: Sendable {
         epoch: Int32?
     ) throws {
         let place = Int(name.partition)
+        guard place >= 0 else { throw BackupError.impossible("partition \(place)") }
         guard place <= topic.partitions.count else {
             throw ToolFailure(.refused, "'\(name.topic)' lacks a partition before \(place)")
         }
