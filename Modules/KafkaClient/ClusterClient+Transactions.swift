@@ -207,7 +207,8 @@ public struct TransactionDescription: Equatable, Sendable {
         producerID = state.producerId
         producerEpoch = state.producerEpoch
         timeoutMilliseconds = state.transactionTimeoutMs
-        start = state.transactionStartTimeMs > 0 ? state.transactionStartTimeMs : nil
+        let told = Int64(answered: state.transactionStartTimeMs)
+        start = told > 0 ? told : nil
         partitions = state.topics.flatMap { topic in
             topic.partitions.map { PartitionName(topic.topic, $0) }
         }.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }

@@ -25,6 +25,9 @@ import Testing
             change.time = told
             #expect(ChangeDescription(change).time == taken)
         }
+        var transaction = DescribeTransactionsResponse.TransactionState()
+        transaction.transactionStartTimeMs = .max
+        #expect(TransactionDescription(transaction, 1).start == 1 << 50)
         #expect(LogMark(offset: .min, epoch: nil).offset == -1)
         #expect([1 << 62, 1 << 62, 5].totalLag == .max)
         #expect([-1, 3, 5].totalLag == 8)
