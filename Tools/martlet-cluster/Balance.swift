@@ -135,7 +135,7 @@ enum Plan {
     private static let linesMax = 20
 
     static func show(_ plan: BalanceDescription, _ client: ClusterClient) async {
-        for move in plan.moves.prefix(linesMax) { print(line(move)) }
+        for move in plan.moves.prefix(linesMax) { print(printable(line(move))) }
         if plan.moveCount > linesMax { print("  and \(plan.moveCount - linesMax) more") }
         let copies = plan.moves.reduce(0) { $0 + $1.adding.count }
         let leaders = plan.moves.count(where: \.isOnlyLeader)

@@ -116,7 +116,7 @@ struct Describe: ToolCommand {
         let group = report.group
         print("group        \(printable(group.name))")
         print("kind         \(group.kind)")
-        print("state        \(group.state)")
+        print("state        \(printable(group.state))")
         if !group.protocolName.isEmpty { print("assignor     \(printable(group.protocolName))") }
         if let epoch = group.epoch { print("epoch        \(epoch)") }
         print("coordinator  \(group.coordinator)")

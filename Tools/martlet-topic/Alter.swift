@@ -124,7 +124,9 @@ struct Alter: ToolCommand {
                 if let error = outcome.error {
                     failures.append((outcome.name, error))
                 } else {
-                    print("topic '\(outcome.name)' \(dryRun ? "could be" : "is") changed")
+                    print(
+                        "topic '\(printable(outcome.name))' \(dryRun ? "could be" : "is") changed"
+                    )
                     warnOfCompaction(outcome.name, config)
                     if !dryRun, config.contains(where: { $0.name == minInsyncReplicas }) {
                         warnOfAcksAll(try await client.describe(topic: outcome.name), config)
@@ -162,7 +164,8 @@ struct Alter: ToolCommand {
                 failures.append((outcome.name, error))
             } else {
                 let partitions = Words.count(Int(count), "partition")
-                print("topic '\(outcome.name)' \(dryRun ? "could have" : "has") \(partitions)")
+                let name = printable(outcome.name)
+                print("topic '\(name)' \(dryRun ? "could have" : "has") \(partitions)")
             }
         }
         try end(failures, "change")

@@ -231,7 +231,7 @@ struct Describe: ToolCommand {
             print("size         \(Words.bytes(Int(known.reduce(0, +)))) (one copy)")
         }
         for config in try await settings(of: topic, client) {
-            print("setting      \(config.name)=\(config.value ?? "(hidden)")")
+            print(printable("setting      \(config.name)=\(config.value ?? "(hidden)")"))
         }
         var table = TextTable(
             ["partition", "leader", "epoch", "replicas", "in sync", "offline", "size", ""],

@@ -134,7 +134,7 @@ struct Describe: ToolCommand {
             return try Terminal.put(json: TransactionJSON(transaction, now: now))
         }
         print("transactional id  \(printable(transaction.id))")
-        print("state             \(transaction.state)")
+        print("state             \(printable(transaction.state))")
         print("producer          \(transaction.producerID), epoch \(transaction.producerEpoch)")
         print("coordinator       \(transaction.coordinator)")
         print("timeout           \(JournalClock.span(transaction.timeout))")
@@ -144,7 +144,7 @@ struct Describe: ToolCommand {
         for (place, partition) in transaction.partitions.enumerated() {
             let head = place == 0 ? "partitions" : ""
             let blanks = String(repeating: " ", count: 18 - head.count)
-            print("\(head)\(blanks)\(partition.topic)/\(partition.partition)")
+            print("\(head)\(blanks)\(printable(partition.topic))/\(partition.partition)")
         }
     }
 
