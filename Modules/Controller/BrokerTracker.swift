@@ -197,6 +197,14 @@ struct BrokerTracker {
         return !isExpected
     }
 
+    /// Whether a broker has sent only one list, and that names damaged replicas.
+    ///
+    /// No digest covers them, and one that the metadata do not know is stopped only after two.
+    func lacksSecondList(of broker: BrokerID) -> Bool {
+        guard let entry = entries[broker] else { return false }
+        return entry.hostedBefore == nil && !entry.suspects.isEmpty
+    }
+
     /// Takes the list of all replicas that a broker runs, and of those whose data are damaged.
     ///
     /// Duplicates and replicas of other brokers are removed, since an order may follow from each

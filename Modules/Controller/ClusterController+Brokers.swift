@@ -220,6 +220,7 @@ extension ClusterController {
         } else {
             wantsGroups =
                 leaderState?.tracker.differs(request.digest, of: id, in: metadata) ?? false
+            if leaderState?.tracker.lacksSecondList(of: id) == true { wantsGroups = true }
         }
         checkWaiters()
         return BrokerHeartbeatResponse(

@@ -25,6 +25,22 @@ import Testing
         try await world.settle { world.capture.texts.contains { $0.contains("Raft group 4711") } }
     }
 
+    @Test func `an unknown group is stopped even if it is damaged and so in no digest`()
+        async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        world.brokers.change(2) { broker in
+            broker.groups[4711] = NodeID(owner: 2, incarnation: 5)
+            broker.suspects = [4711]
+        }
+        // A broker sends one list after its start without being asked.
+        try await world.heartbeat(2, withGroups: true)
+        try await world.settle { world.brokers.hosted(2).isEmpty }
+        #expect(world.brokers[2].kept == [4711])
+        #expect(try await world.heartbeat(2).wantGroups == false)
+    }
+
     @Test func `the number of a forgotten group that runs is not given out again`() async throws {
         let world = await World()
         try await world.registerAll()
