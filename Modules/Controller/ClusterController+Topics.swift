@@ -171,6 +171,9 @@ extension ClusterController {
             created.allSatisfy { Self.hasLeaders($0, metadata, leaderState) }
         }
         if hasLeaders { return await waitForBrokers(until: deadline) }
+        // The leadership has ended early. The successor starts the partitions, and the broker that
+        // has asked waits for their leaders.
+        guard clock.now >= deadline else { return }
         let metadata = store.metadata
         for position in results.indices where results[position].errorCode == 0 {
             let id = results[position].topicID

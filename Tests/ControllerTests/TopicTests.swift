@@ -89,6 +89,21 @@ import Testing
         #expect(world.clock.now >= .milliseconds(500))
     }
 
+    @Test func `a topic is no failure if the controller hands over before it has leaders`()
+        async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        let controller = world.controller
+        let topic = NewTopic(name: "orders", partitions: 1, replicationFactor: 3)
+        let request = ControllerCreateTopicsRequest(topics: [topic], timeoutMs: 5_000)
+        let answer = Task { try await controller.createTopics(request) }
+        try await until("the request waits") { await controller.isOnlyWaiting }
+        #expect(world.metadata.topics.count == 1)
+        await world.depose()
+        #expect(try await answer.value.topics.map(\.errorCode) == [0])
+    }
+
     @Test func `too few brokers are refused with Kafka's code and both numbers`() async throws {
         let world = await World()
         try await world.register(1)

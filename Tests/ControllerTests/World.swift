@@ -264,7 +264,7 @@ extension ClusterController {
     fileprivate var isIdle: Bool { tasks.isEmpty }
 
     /// Whether a request waits, and only time or brokers can bring it further.
-    fileprivate var isOnlyWaiting: Bool { isIdle && !waiters.isEmpty }
+    var isOnlyWaiting: Bool { isIdle && !waiters.isEmpty }
 }
 
 /// Repeats until the condition holds, letting other tasks run in between; a minute at most.
