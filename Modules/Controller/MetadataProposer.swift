@@ -85,7 +85,8 @@ public struct RaftMetadataProposer: MetadataProposer {
         completion: @escaping (Result<[Effect], ProposalFailure>) -> Void
     ) {
         let (manager, stateMachine) = bound.value
-        guard let replica = manager.replica(.metadata) else {
+        // Raft refuses proposals during a handover, and clients take a refusal for final.
+        guard let replica = manager.replica(.metadata), !replica.isHandingOver else {
             return completion(.failure(.notLeader))
         }
         if !isUrgent, replica.acceptsProposals,
