@@ -50,7 +50,7 @@ enum CreatePartitionsHandler {
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.forward(order, of: request, waiting: timeout) {
+        controllers.forwardTopics(order, of: request, waiting: timeout) {
             [refused, topics] result in
             switch result {
             case .failure(let refusal):

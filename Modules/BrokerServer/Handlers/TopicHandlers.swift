@@ -28,7 +28,7 @@ enum TopicHandlers {
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.forward(order, of: request, waiting: timeout) { result in
+        controllers.forwardTopics(order, of: request, waiting: timeout) { result in
             switch result {
             case .failure(let refusal):
                 for topic in topics where refused[topic.name] == nil {
@@ -292,7 +292,7 @@ extension TopicHandlers {
             topics: rest[..<allowed].map { withKnownID($0, broker) },
             force: body.force ? true : nil
         )
-        controllers.forward(order, of: request, waiting: timeout) { result in
+        controllers.forwardTopics(order, of: request, waiting: timeout) { result in
             switch result {
             case .failure(let refusal):
                 answer(rest.map { failure(of: $0, refusal.clientError, refusal.clientMessage) })

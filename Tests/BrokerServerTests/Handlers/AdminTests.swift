@@ -59,6 +59,24 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `topics that meet a change of the controller leader go to the next`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("old")
+        try await broker.reference.run { $0.played.interrupted = ["b", "c", "c", "old"] }
+        var request = CreateTopicsRequest()
+        request.timeoutMs = 30_000
+        request.topics = ["a", "b", "old", "c"].map { name in
+            var topic = CreateTopicsRequest.CreatableTopic()
+            (topic.name, topic.numPartitions, topic.replicationFactor) = (name, 1, 1)
+            return topic
+        }
+        let client = try await broker.client()
+        let answer = try await client.call(.createTopics, 7, request, CreateTopicsResponse.self)
+        // Nobody can say whether the first attempt has made the topic that exists.
+        #expect(answer.topics.map(\.errorCode) == [0, 0, 41, 0])
+        try await broker.stop()
+    }
+
     @Test func `a broker whose stream has ended is not named as the controller`() async throws {
         let broker = try await TestBroker.start(shards: 1)
         let client = try await broker.client()

@@ -46,6 +46,8 @@ final class TestController: ControllerAccess {
     var quorum: ((Any) -> Any?)?
     /// The error code with which all new topics are refused; nil if they are created.
     var creationError: Int16?
+    /// A new topic meets a change of the leader once for each time that it is named here.
+    var interrupted: [String] = []
 
     /// Begins with what controllers knew before; nil for a new cluster.
     init(_ known: ClusterMetadata?) { cluster = known ?? ClusterMetadata() }
@@ -142,6 +144,10 @@ final class TestController: ControllerAccess {
         return ControllerCreateTopicsResponse(
             topics: request.topics.map { topic in
                 let id = TopicID(using: &random)
+                if let place = interrupted.firstIndex(of: topic.name) {
+                    interrupted.remove(at: place)
+                    return CreatedTopic(name: topic.name, topicID: id, errorCode: 41)
+                }
                 guard let name = TopicName(topic.name), cluster.topic(name) == nil else {
                     return CreatedTopic(name: topic.name, topicID: id, errorCode: 36)
                 }
