@@ -131,6 +131,22 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `DescribeTopicPartitions waits for the next leader`() async throws {
+        let broker = try await started([1, 2, 3])
+        let client = try await broker.client()
+        try await broker.reference.run { $0.shard.table.all.first?.unledSince = .now() + .hours(1) }
+        var request = DescribeTopicPartitionsRequest()
+        request.topics = [DescribeTopicPartitionsRequest.TopicRequest()]
+        request.topics[0].name = "orders"
+        let start = NIODeadline.now()
+        typealias Response = DescribeTopicPartitionsResponse
+        let answer = try await client.call(.describeTopicPartitions, 0, request, Response.self)
+        // None comes here, so the wait runs out.
+        #expect(NIODeadline.now() - start >= MetadataHandler.electionWait)
+        #expect(answer.topics.first?.partitions.map(\.leaderId) == [-1])
+        try await broker.stop()
+    }
+
     @Test func `without controllers a broker serves on, and says so`() async throws {
         let broker = try await started([1])
         for (standing, remark) in [

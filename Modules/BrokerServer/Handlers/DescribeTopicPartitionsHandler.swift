@@ -32,17 +32,32 @@ enum DescribeTopicPartitionsHandler {
             },
             atMost: MetadataHandler.confirmationWait,
             then: {
-                let access = request.access
-                guard body.topics.isEmpty, access.isLimited else {
-                    return answer(broker, request, body, broker.metadata.topics)
-                }
-                // There may be many that the client does not see.
-                let topics = broker.metadata.topics
-                broker.longRequests.make(
-                    { topics.filter { access.sees(.topic($0.name.text)) } },
-                    then: { answer(broker, request, body, $0) }
+                // So is a new leader: Java's admin client would tell the application of none.
+                // Only these are waited for: the time must not show that a hidden topic exists.
+                let names = body.topics.map(\.name).filter { request.access.sees(.topic($0)) }
+                broker.metadata.wait(
+                    for: { !names.contains { broker.leaders.isElecting($0) } },
+                    atMost: MetadataHandler.electionWait,
+                    then: { describe(broker, request, body) }
                 )
             }
+        )
+    }
+
+    private static func describe(
+        _ broker: Broker,
+        _ request: KafkaRequest,
+        _ body: DescribeTopicPartitionsRequest
+    ) {
+        let access = request.access
+        let topics = broker.metadata.topics
+        guard body.topics.isEmpty, access.isLimited else {
+            return answer(broker, request, body, topics)
+        }
+        // There may be many that the client does not see.
+        broker.longRequests.make(
+            { topics.filter { access.sees(.topic($0.name.text)) } },
+            then: { answer(broker, request, body, $0) }
         )
     }
 

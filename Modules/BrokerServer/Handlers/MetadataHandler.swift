@@ -11,7 +11,7 @@ enum MetadataHandler {
     /// How long a request waits for a topic that it has created.
     private static let creationWait = TimeAmount.seconds(2)
     /// How long a request waits for a successor; answers to others' requests wait behind it.
-    private static let electionWait = TimeAmount.milliseconds(900)
+    static let electionWait = TimeAmount.milliseconds(900)
     /// How long a request waits for the first word from a controller.
     static let confirmationWait = TimeAmount.seconds(2)
 
