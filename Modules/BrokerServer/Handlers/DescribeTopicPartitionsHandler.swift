@@ -32,9 +32,10 @@ enum DescribeTopicPartitionsHandler {
             },
             atMost: MetadataHandler.confirmationWait,
             then: {
-                // So is a new leader: Java's admin client would tell the application of none.
-                // Only these are waited for: the time must not show that a hidden topic exists.
-                let names = body.topics.map(\.name).filter { request.access.sees(.topic($0)) }
+                // A new leader is waited for, too: Java's admin client would report that there is
+                // none. But the time of the answer must not show that a hidden topic exists.
+                let known = body.topics.compactMap { broker.metadata.topic(named: $0.name) }
+                let names = Set(known.map(\.name.text)).filter { request.access.sees(.topic($0)) }
                 broker.metadata.wait(
                     for: { !names.contains { broker.leaders.isElecting($0) } },
                     atMost: MetadataHandler.electionWait,
