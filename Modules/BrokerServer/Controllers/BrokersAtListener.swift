@@ -39,13 +39,15 @@ struct BrokersAtListener {
     ///
     /// The controllers take seconds to miss a broker, but librdkafka asks at once, and keeps the
     /// answer for minutes. So one whose stream has ended is passed over, unless `broker` itself
-    /// may be cut off.
+    /// may be cut off. So is one that is decommissioned: the controllers refuse it in the end.
     func controllerID(seenBy broker: Broker) -> BrokerID? {
         let online = metadata.cluster.brokers.filter {
             $0.isOnline && $0.clientAddress(at: listener) != nil
         }
         let lost = broker.controllers?.standing == .led ? broker.manager.lostPeers : []
-        return (online.first { !lost.contains($0.id.rawValue) } ?? online.first)?.id
+        let heard = online.filter { !lost.contains($0.id.rawValue) }
+        let staying = heard.first { !metadata.cluster.isLeaving($0.id) }
+        return (staying ?? heard.first ?? online.first)?.id
     }
 
     /// Where clients reach a broker; nil if they cannot.

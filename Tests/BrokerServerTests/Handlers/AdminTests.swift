@@ -91,6 +91,18 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a decommissioned broker is not named as the controller`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let client = try await broker.client()
+        try await broker.reference.run {
+            $0.played.register(2)
+            $0.played.commit(.setFeatureLevel(FeatureLevel.newest))
+            $0.played.commit(.decommissionBroker(1))
+        }
+        #expect(try await metadata(client, []).controllerId == 2)
+        try await broker.stop()
+    }
+
     @Test func `Metadata creates a topic that a client names, if both sides want it`()
         async throws
     {
