@@ -39,6 +39,35 @@ extension ClusterClient {
                 throw .refused(.coordinatorNotAvailable, message: message)
             }
         }
+        return try await details(of: answers)
+    }
+
+    /// The transactions of the coordinators that answer, and whether some may be missing.
+    ///
+    /// A user who may not describe `__transaction_state` hears of no gap.
+    public func transactionsAndGap(states: [String] = []) async throws(KafkaClientError) -> (
+        transactions: [TransactionDescription], mayLackSome: Bool
+    ) {
+        var request = ListTransactionsRequest()
+        request.stateFilters = states
+        var triesLeft = 3
+        while true {
+            // Asked afterwards, it would name the successor of a coordinator that did not answer.
+            let homes = try await describe(topics: [TopicName.transactionState.text]).topics.first
+            let answers: [(BrokerDescription, ListTransactionsResponse)] =
+                try await askCoordinators(.listTransactions, request) { $0.errorCode }
+            let answered = Set(answers.map { $0.0.id })
+            var isWhole = homes?.partitions.allSatisfy { answered.contains($0.leader) } ?? true
+            if isWhole, let homes { isWhole = await hasKeptLeaders(homes) }
+            triesLeft -= 1
+            if isWhole || triesLeft == 0 { return (try await details(of: answers), !isWhole) }
+            try? await Task.sleep(for: .nanoseconds(options.retryPause.nanoseconds))
+        }
+    }
+
+    private func details(
+        of answers: [(BrokerDescription, ListTransactionsResponse)]
+    ) async throws(KafkaClientError) -> [TransactionDescription] {
         var found: [String: TransactionDescription] = [:]
         for (broker, answer) in answers {
             let listed = answer.transactionStates.map { TransactionDescription($0, broker.id) }
@@ -235,13 +264,5 @@ public struct PartitionProducer: Equatable, Sendable {
         lastTimestamp = state.lastTimestamp >= 0 ? state.lastTimestamp : nil
         coordinatorEpoch = state.coordinatorEpoch
         transactionStart = state.currentTxnStartOffset >= 0 ? state.currentTxnStartOffset : nil
-    }
-}
-
-extension ClusterDescription {
-    /// Whether some transactional ids have no coordinator now; needs all topics.
-    public var lacksTransactionCoordinator: Bool {
-        let states = topics.first { $0.name == TopicName.transactionState.text }
-        return states?.partitions.contains { $0.leader < 0 } ?? false
     }
 }

@@ -257,19 +257,6 @@ import Testing
         await broker.stop()
     }
 
-    @Test func `it is noticed when transactions have no coordinator`() async throws {
-        let (broker, client) = try await Self.setUp()
-        var cluster = try await client.describe(topics: nil)
-        cluster.topics[0].partitions[0].leader = -1
-        #expect(!cluster.lacksTransactionCoordinator)
-        cluster.topics[0].name = TopicName.transactionState.text
-        #expect(cluster.lacksTransactionCoordinator)
-        cluster.topics[0].partitions[0].leader = 0
-        #expect(!cluster.lacksTransactionCoordinator)
-        await client.close()
-        await broker.stop()
-    }
-
     @Test func `validating creates nothing`() async throws {
         let (broker, client) = try await Self.setUp()
         let outcome = try await client.create(

@@ -55,6 +55,7 @@ import Testing
     func `a list is not complete while ids have no coordinator`(isStillNamed: Bool) async throws {
         let (broker, client) = try await Self.setUp()
         #expect(try await client.transactions(isComplete: true).count == 2)
+        #expect(try await !client.transactionsAndGap().mayLackSome)
         await broker.with { state in
             state.transactions = [:]
             if isStillNamed {
@@ -66,6 +67,17 @@ import Testing
         await #expect(throws: KafkaClientError.self) {
             try await client.transactions(isComplete: true)
         }
+        #expect(try await client.transactionsAndGap().mayLackSome)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a list has a gap only if the broker that is away coordinates`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with { $0.clusterBrokers[1] = Address(host: "127.0.0.1", port: 1) }
+        #expect(try await !client.transactionsAndGap().mayLackSome)
+        await broker.with { $0.leaders[.init(topic: "__transaction_state", partition: 0)] = 1 }
+        #expect(try await client.transactionsAndGap().mayLackSome)
         await client.close()
         await broker.stop()
     }

@@ -26,7 +26,8 @@ struct List: ToolCommand {
             aborts one that takes longer than its producer's transaction.timeout.ms.
 
             While not all coordinators answer, it warns that transactions may be missing; with \
-            --json it then also ends with 1.
+            --json it then also ends with 1. For that, the user must be allowed to describe the \
+            topic __transaction_state.
             """
     )
 
@@ -60,8 +61,7 @@ struct List: ToolCommand {
 
     func perform() async throws {
         let (known, mayLackSome) = try await cluster.withClient("martlet-txn") { client in
-            let known = try await client.transactions(states: state)
-            let mayLackSome = try await client.describe(topics: nil).lacksTransactionCoordinator
+            let (known, mayLackSome) = try await client.transactionsAndGap(states: state)
             if mayLackSome {
                 Terminal.say(
                     "martlet txn: warning: transactions may be missing, since not all coordinators "
