@@ -16,10 +16,10 @@ extension ClusterViewer {
         try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let (survey, activity) = (try await currentSurvey(), try await currentActivity())
             let filter = NameFilter(matching)
-            let coming = await comingCopies(in: survey.cluster.topics)
+            let moves = await self.moves(in: survey.cluster.topics)
             let all = survey.cluster.topics
                 .filter { (includesInternal || !$0.isInternal) && filter.takes($0.name) }
-                .map { TopicSummary($0, activity, coming: coming) }
+                .map { TopicSummary($0, activity, moves: moves) }
             var listing = Listing(order.sorted(all), rows)
             await addRecent(to: &listing.rows, survey)
             return listing
@@ -40,8 +40,8 @@ extension ClusterViewer {
         try await within(Self.timeLimit, on: executor) { [self] () throws(KafkaClientError) in
             let (topic, survey) = try await find(name)
             let activity = try await currentActivity()
-            let coming = await comingCopies(in: [topic])
-            var summaries = [TopicSummary(topic, activity, coming: coming)]
+            let moves = await self.moves(in: [topic])
+            var summaries = [TopicSummary(topic, activity, moves: moves)]
             await addRecent(to: &summaries, survey)
             let configs = (try? await client.configs(ofTopic: name)) ?? []
             let readers = ((try? await currentGroups())?.states ?? [])
@@ -116,13 +116,18 @@ extension TopicOrder {
 }
 
 extension TopicSummary {
-    /// - Parameter coming: the brokers that get a copy in a move; these copies do not count yet.
-    init(_ topic: TopicDescription, _ activity: Activity, coming: [PartitionName: [Int32]]) {
+    /// - Parameter moves: those that are under way; their spare copies do not count yet.
+    init(
+        _ topic: TopicDescription,
+        _ activity: Activity,
+        moves: [PartitionName: ReassignmentDescription]
+    ) {
         func copies(of partition: PartitionDescription) -> [Int32] {
-            guard !coming.isEmpty, let new = coming[PartitionName(topic.name, partition.id)] else {
+            guard !moves.isEmpty, let move = moves[PartitionName(topic.name, partition.id)] else {
                 return partition.replicas
             }
-            return partition.replicas.filter { !new.contains($0) }
+            let spare = move.spareCopies(of: partition)
+            return partition.replicas.filter { !spare.contains($0) }
         }
         self.init(
             name: topic.name,

@@ -18,7 +18,7 @@ public actor ClusterViewer {
     private let survey: SharedAnswer<Survey>
     private var surveyLife = SurveyLife()
     private let activity: SharedAnswer<Activity>
-    private let coming: SharedAnswer<[PartitionName: [Int32]]>
+    private let moving: SharedAnswer<[PartitionName: ReassignmentDescription]>
     let judged: SharedAnswer<Overview>
     let groupList: SharedAnswer<GroupList>
     let events: SharedAnswer<ClusterEvents>
@@ -38,7 +38,7 @@ public actor ClusterViewer {
         self.executor = executor
         survey = SharedAnswer(on: executor)
         activity = SharedAnswer(on: executor)
-        coming = SharedAnswer(on: executor)
+        moving = SharedAnswer(on: executor)
         judged = SharedAnswer(on: executor)
         groupList = SharedAnswer(on: executor)
         events = SharedAnswer(on: executor)
@@ -85,22 +85,22 @@ public actor ClusterViewer {
         }
     }
 
-    /// The brokers that get a copy of each partition that moves; empty if none tells it soon.
+    /// The moves that are under way; none if no broker tells of them soon.
     ///
     /// It is asked only while some copy is not in sync, as a new one is at first.
-    func comingCopies(in topics: [TopicDescription]) async -> [PartitionName: [Int32]] {
+    func moves(in topics: [TopicDescription]) async -> [PartitionName: ReassignmentDescription] {
         let partitions = topics.lazy.flatMap(\.partitions)
         guard partitions.contains(where: { $0.inSync.count < $0.replicas.count }) else {
             return [:]
         }
-        let known = try? await coming.value { [client, executor] () throws(KafkaClientError) in
+        let known = try? await moving.value { [client, executor] () throws(KafkaClientError) in
             let answer = try? await within(.seconds(1), on: executor) {
                 () throws(KafkaClientError) in
                 try await client.knownReassignments(patiently: false)
             }
             let moves = answer ?? []
-            let adding = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
-            return (adding, answer == nil ? .seconds(10) : Self.life(moves.count))
+            let byName = Dictionary(moves.map { ($0.partition, $0) }) { $1 }
+            return (byName, answer == nil ? .seconds(10) : Self.life(moves.count))
         }
         return known ?? [:]
     }

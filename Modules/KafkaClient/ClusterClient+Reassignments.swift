@@ -49,7 +49,7 @@ extension ClusterClient {
     public func reassignments() async throws(KafkaClientError) -> [ReassignmentDescription] {
         let response: ListPartitionReassignmentsResponse = try await atController(
             .listPartitionReassignments,
-            ListPartitionReassignmentsRequest(),
+            Self.movesRequest,
             changes: false
         ) { [$0.errorCode] }
         if let error = KafkaClientError(code: response.errorCode, message: response.errorMessage) {
@@ -66,10 +66,16 @@ extension ClusterClient {
     ) async throws(KafkaClientError) -> [ReassignmentDescription] {
         let response: ListPartitionReassignmentsResponse = try await askBroker(
             .listPartitionReassignments,
-            ListPartitionReassignmentsRequest(),
+            Self.movesRequest,
             patiently: patiently
         ) { ($0.errorCode, $0.errorMessage) }
         return Self.moves(in: response)
+    }
+
+    private static var movesRequest: ListPartitionReassignmentsRequest {
+        var request = ListPartitionReassignmentsRequest()
+        request.includeLostCopies = true
+        return request
     }
 
     private static func moves(
@@ -81,7 +87,8 @@ extension ClusterClient {
                     partition: PartitionName(topic.name, $0.partitionIndex),
                     replicas: $0.replicas,
                     adding: $0.addingReplicas,
-                    removing: $0.removingReplicas
+                    removing: $0.removingReplicas,
+                    lostCopies: Int($0.lostCopies)
                 )
             }
         }

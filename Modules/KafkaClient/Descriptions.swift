@@ -219,18 +219,32 @@ public struct ReassignmentDescription: Equatable, Sendable {
     public var adding: [Int32]
     /// Those that hold one and are to lose it.
     public var removing: [Int32]
+    /// How many copies from before the move are no longer among `replicas`, as after a recovery.
+    ///
+    /// Brokers before release 0.10.41 do not tell that.
+    public var lostCopies: Int
 
     /// Describes a move.
     public init(
         partition: PartitionName,
         replicas: [Int32],
         adding: [Int32],
-        removing: [Int32]
+        removing: [Int32],
+        lostCopies: Int = 0
     ) {
         self.partition = partition
         self.replicas = replicas
         self.adding = adding
         self.removing = removing
+        self.lostCopies = lostCopies
+    }
+
+    /// The new copies that nobody misses yet: none until the lost ones are made up for.
+    public func spareCopies(of partition: PartitionDescription) -> [Int32] {
+        let filled = adding.count {
+            partition.inSync.contains($0) && !partition.offline.contains($0)
+        }
+        return filled >= lostCopies ? adding : []
     }
 
     /// The brokers that are to get a copy and have no room for it: the move waits for them.

@@ -72,12 +72,23 @@ import Testing
             isInternal: false,
             partitions: partitions
         )
-        let coming: [PartitionName: [Int32]] = [
-            PartitionName("t", 0): [4], PartitionName("t", 1): [4],
-        ]
-        let summary = TopicSummary(topic, Activity([:]), coming: coming)
-        #expect(summary.replicas == 3 && summary.underReplicated == 1)
-        #expect(TopicSummary(topic, Activity([:]), coming: [:]).underReplicated == 2)
+        func summary(lostCopies: Int) -> TopicSummary {
+            let moves = partitions.map {
+                ReassignmentDescription(
+                    partition: PartitionName("t", $0.id),
+                    replicas: $0.replicas,
+                    adding: [4],
+                    removing: [3],
+                    lostCopies: lostCopies
+                )
+            }
+            let byName = Dictionary(uniqueKeysWithValues: moves.map { ($0.partition, $0) })
+            return TopicSummary(topic, Activity([:]), moves: byName)
+        }
+        #expect(summary(lostCopies: 0).replicas == 3)
+        #expect(summary(lostCopies: 0).underReplicated == 1)
+        // A new copy in the place of a lost one is missed.
+        #expect(summary(lostCopies: 1).underReplicated == 2)
     }
 
     @Test func `a move to a broker that is away is named, with the ways out`() throws {

@@ -193,6 +193,8 @@ private struct GoldenCheck {
     /// Fields that Kafka has not; each is tagged, so that others skip it.
     private static let own: Set<String> = [
         "ScrubTopicRequest.partitionIndex",
+        "ListPartitionReassignmentsRequest.includeLostCopies",
+        "ListPartitionReassignmentsResponse.topics.partitions.lostCopies",
         "DeleteTopicsRequest.force", "DescribeClusterResponse.diskState",
         "DescribeClusterResponse.damagedCopies", "DescribeClusterResponse.releasedBrokers",
         "DescribeClusterResponse.crowdedDirectories", "DescribeClusterResponse.missingDirectories",

@@ -240,14 +240,15 @@ struct Describe: ToolCommand {
         // Only a move gives a partition more copies than its topic is meant to have.
         let mayMove = topic.partitions.contains { $0.replicas.count > copies }
         let moves = mayMove ? (try? await client.knownReassignments(patiently: false)) ?? [] : []
-        let coming = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
+        let moving = Dictionary(moves.map { ($0.partition, $0) }) { $1 }
         for partition in topic.partitions {
             var remark = partition.error.map { "\($0)" } ?? ""
             if remark.isEmpty, partition.inSync.isEmpty, partition.leader >= 0 {
                 remark = "the leader does not answer here: who is in sync is not known"
             } else if remark.isEmpty, partition.inSync.count < partition.replicas.count {
-                let adding = coming[PartitionName(topic.name, partition.id)] ?? []
-                let isWhole = partition.replicas.allSatisfy((partition.inSync + adding).contains)
+                let move = moving[PartitionName(topic.name, partition.id)]
+                let spare = move?.spareCopies(of: partition) ?? []
+                let isWhole = partition.replicas.allSatisfy((partition.inSync + spare).contains)
                 remark = isWhole ? "reassigning" : "under-replicated"
             }
             table.add([

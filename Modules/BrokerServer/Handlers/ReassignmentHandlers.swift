@@ -111,13 +111,15 @@ enum ReassignmentHandlers {
                 response.topics.append(topic)
                 places[name] = place
             }
-            response.topics[place].partitions.append(describe(hosted.info))
+            let move = describe(hosted.info, withLost: body.includeLostCopies)
+            response.topics[place].partitions.append(move)
         }
         request.answer { response.write(to: &$0, version: request.version) }
     }
 
     private static func describe(
-        _ info: PartitionInfo
+        _ info: PartitionInfo,
+        withLost: Bool
     ) -> ListPartitionReassignmentsResponse.OngoingTopicReassignment.OngoingPartitionReassignment {
         var answer = ListPartitionReassignmentsResponse.OngoingTopicReassignment
             .OngoingPartitionReassignment()
@@ -128,6 +130,7 @@ enum ReassignmentHandlers {
         let after = info.desired.map(\.broker)
         answer.addingReplicas = after.filter { !before.contains($0) }.map(\.rawValue)
         answer.removingReplicas = info.brokers.filter { !after.contains($0) }.map(\.rawValue)
+        if withLost { answer.lostCopies = Int32(before.count { !info.brokers.contains($0) }) }
         return answer
     }
 }

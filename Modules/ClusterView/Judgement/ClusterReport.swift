@@ -46,10 +46,8 @@ public struct ClusterReport: Sendable {
     /// The topics with few copies that get more by themselves.
     var growingTopics: Set<String> = []
 
-    /// The brokers that get a copy of each partition that moves.
-    private let coming: [PartitionName: [Int32]]
-    /// Those that lose theirs.
-    private let going: [PartitionName: [Int32]]
+    /// The moves that are under way, by partition.
+    private let moving: [PartitionName: ReassignmentDescription]
 
     /// The brokers whose copy of each partition lies on a full disk, though they have others.
     private var onFullDisk: [PartitionName: [Int32]] = [:]
@@ -65,8 +63,7 @@ public struct ClusterReport: Sendable {
         (self.cluster, self.moves, self.controllers) = (cluster, moves, controllers)
         (self.copiesMin, self.leavingBrokers) = (copiesMin, leavingBrokers)
         self.addresses = addresses
-        coming = Dictionary(moves.map { ($0.partition, $0.adding) }) { first, _ in first }
-        going = Dictionary(moves.map { ($0.partition, $0.removing) }) { first, _ in first }
+        moving = Dictionary(moves.map { ($0.partition, $0) }) { first, _ in first }
     }
 
     /// Asks the brokers for what a survey does not tell.
@@ -315,7 +312,7 @@ public struct ClusterReport: Sendable {
     private func lacksRoom(_ topic: String, _ partition: PartitionDescription) -> Bool {
         cluster.lacksRoom(
             for: partition,
-            coming: adding(topic, partition),
+            coming: move(topic, partition)?.adding ?? [],
             onFullDisk: fullDisks(topic, partition)
         )
     }
@@ -324,9 +321,10 @@ public struct ClusterReport: Sendable {
         onFullDisk.isEmpty ? [] : onFullDisk[PartitionName(topic, partition.id)] ?? []
     }
 
-    /// The brokers that get a copy of a partition.
-    private func adding(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
-        coming.isEmpty ? [] : coming[PartitionName(topic, partition.id)] ?? []
+    private func move(_ topic: String, _ partition: PartitionDescription)
+        -> ReassignmentDescription?
+    {
+        moving.isEmpty ? nil : moving[PartitionName(topic, partition.id)]
     }
 
     /// The partitions for which `brokers` names any, by topic.
@@ -359,10 +357,10 @@ public struct ClusterReport: Sendable {
     ///
     /// A leader calls a dead broker's copy in sync for some seconds more.
     func missing(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
-        let adding = self.adding(topic, partition)
+        let spare = move(topic, partition)?.spareCopies(of: partition) ?? []
         return partition.replicas.filter {
             (!partition.inSync.contains($0) || partition.offline.contains($0))
-                && !adding.contains($0)
+                && !spare.contains($0)
         }
     }
 
@@ -389,7 +387,7 @@ public struct ClusterReport: Sendable {
 
     private func copiesOfEach(_ topic: TopicDescription) -> [Int] {
         topic.partitions.map { partition -> Int in
-            let leaving = going[PartitionName(topic.name, partition.id)] ?? []
+            let leaving = move(topic.name, partition)?.removing ?? []
             return partition.replicas.count { !leaving.contains($0) }
         }
     }

@@ -10,6 +10,8 @@ public struct ListPartitionReassignmentsRequest: KafkaMessage {
     public var timeoutMs: Int32 = 60000
     /// `topics`, in all versions.
     public var topics: [ListPartitionReassignmentsTopics]? = nil
+    /// `includeLostCopies`, in all versions.
+    public var includeLostCopies: Bool = false
 
     /// All fields at their defaults.
     public init() {}
@@ -19,7 +21,18 @@ public struct ListPartitionReassignmentsRequest: KafkaMessage {
         let flexible = true
         timeoutMs = try reader.readInteger(as: Int32.self)
         topics = try reader.readNullableArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try ListPartitionReassignmentsTopics(reading: &inner, version: version) }
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 10000:
+                    includeLostCopies = try field.reader.readBool()
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -27,7 +40,17 @@ public struct ListPartitionReassignmentsRequest: KafkaMessage {
         let flexible = true
         writer.writeInteger(timeoutMs)
         writer.writeNullableArray(topics, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (includeLostCopies == false ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if includeLostCopies != false {
+                writer.writeTaggedField(10000) {
+                    (body: inout KafkaWriter) in
+                    body.writeBool(includeLostCopies)
+                }
+            }
+        }
     }
 
     /// One of `topics`.
@@ -131,6 +154,8 @@ public struct ListPartitionReassignmentsResponse: KafkaMessage {
             public var addingReplicas: [Int32] = []
             /// `removingReplicas`, in all versions.
             public var removingReplicas: [Int32] = []
+            /// `lostCopies`, in all versions.
+            public var lostCopies: Int32 = 0
 
             /// All fields at their defaults.
             public init() {}
@@ -142,7 +167,18 @@ public struct ListPartitionReassignmentsResponse: KafkaMessage {
                 replicas = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try inner.readInteger(as: Int32.self) }
                 addingReplicas = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try inner.readInteger(as: Int32.self) }
                 removingReplicas = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try inner.readInteger(as: Int32.self) }
-                if flexible { try reader.skipTaggedFields() }
+                if flexible {
+                    let count = try reader.readTagCount()
+                    for _ in 0..<count {
+                        var field = try reader.readTaggedField()
+                        switch field.tag {
+                        case 10000:
+                            lostCopies = try field.reader.readInteger(as: Int32.self)
+                            try field.reader.expectEnd()
+                        default: break
+                        }
+                    }
+                }
             }
 
             /// Writes the fields of a version; the version must be in range.
@@ -152,7 +188,17 @@ public struct ListPartitionReassignmentsResponse: KafkaMessage {
                 writer.writeArray(replicas, flexible: flexible) { inner, item in inner.writeInteger(item) }
                 writer.writeArray(addingReplicas, flexible: flexible) { inner, item in inner.writeInteger(item) }
                 writer.writeArray(removingReplicas, flexible: flexible) { inner, item in inner.writeInteger(item) }
-                if flexible { writer.writeUnsignedVarint(0) }
+                if flexible {
+                    // A tag whose value is the default is not written: old clients mis-skip tags.
+                    let count: UInt32 = (lostCopies == 0 ? 0 : 1)
+                    writer.writeUnsignedVarint(count)
+                    if lostCopies != 0 {
+                        writer.writeTaggedField(10000) {
+                            (body: inout KafkaWriter) in
+                            body.writeInteger(lostCopies)
+                        }
+                    }
+                }
             }
         }
     }

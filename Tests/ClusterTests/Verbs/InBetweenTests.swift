@@ -1,4 +1,5 @@
 import ClusterHarness
+import Glibc
 import Testing
 
 extension ClusterTests {
@@ -44,6 +45,33 @@ extension ClusterTests {
                     try await json(cluster, "cluster", "status")
                         .contains(#""moves":[{"adding":[3],"partition":0,"removing":[1],"#)
                 }
+            }
+        }
+
+        @Test func `new copies in the place of lost ones are missed until they are filled`()
+            async throws
+        {
+            var shape = ClusterShape()
+            shape.brokers = 4
+            try await TestCluster.run("stand-ins", shape) { cluster in
+                try await cluster.succeed(
+                    "topic",
+                    "create two --partitions 1 --replication-factor 2"
+                )
+                try await cluster.succeed("cluster", "reassign two --to 1,2")
+                for id in [2, 4] { cluster.broker(id).send(SIGKILL) }
+                try await eventually("the cluster misses two brokers") {
+                    try await cluster.metadata().brokers.count == 2
+                }
+                _ = try await cluster.untilStatus("1 without leader")
+                try await cluster.succeed("topic", "recover two/0 --yes")
+                try await cluster.succeed("cluster", "reassign two --to 1,4 --no-wait")
+                try await eventually("only the new copy is listed") {
+                    try await json(cluster, "cluster", "status")
+                        .contains(#""adding":[4],"partition":0,"removing":[],"replicas":[1,4]"#)
+                }
+                let health = try await cluster.attempt("cluster", "health")
+                #expect(health.output.contains("1 under-replicated"), "\(health.report)")
             }
         }
 
