@@ -230,8 +230,12 @@ struct Describe: ToolCommand {
         if !known.isEmpty {
             print("size         \(Words.bytes(Int(known.reduce(0, +)))) (one copy)")
         }
-        for config in try await settings(of: topic, client) {
-            print(printable("setting      \(config.name)=\(config.value ?? "(hidden)")"))
+        do {
+            for config in try await settings(of: topic, client) {
+                print(printable("setting      \(config.name)=\(config.value ?? "(hidden)")"))
+            }
+        } catch KafkaClientError.refused(.topicAuthorizationFailed, _) {
+            print("settings     (hidden: they need the right describe-configs)")
         }
         var table = TextTable(
             ["partition", "leader", "epoch", "replicas", "in sync", "offline", "size", ""],
