@@ -211,8 +211,9 @@ extension BackupManifest {
     var flaw: String? {
         var names: Set<String> = []
         for topic in topics {
-            // The name becomes one of a folder.
-            guard !topic.name.contains("/"), ![".", "..", ""].contains(topic.name),
+            // The name becomes one of a folder. To the system a slash with an accent is a slash.
+            guard !topic.name.utf8.contains(where: { $0 == UInt8(ascii: "/") || $0 == 0 }),
+                ![".", "..", ""].contains(topic.name),
                 names.insert(topic.name).inserted
             else { return "topic '\(topic.name)'" }
             for (place, partition) in topic.partitions.enumerated() {

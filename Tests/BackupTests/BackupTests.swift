@@ -217,7 +217,7 @@ import Testing
         let files = MemoryFiles()
         let (folder, manifest) = try Self.make(files, batches: 1)
         var hostile = manifest
-        for name in ["../orders", "..", "", "a/b"] {
+        for name in ["../orders", "..", "", "a/b", "../\u{301}a", "..\0a"] {
             hostile.topics[0].name = name
             try folder.write(hostile)
             #expect(throws: BackupError.self, "\(name)") { try folder.manifest() }
