@@ -128,7 +128,9 @@ extension Partition {
         before offset: Int64,
         completion: @escaping (KafkaError) -> Void
     ) {
-        guard isConfirmedLeader else { return completion(.notLeaderOrFollower) }
+        guard isConfirmedLeader, replica?.isHandingOver != true else {
+            return completion(.notLeaderOrFollower)
+        }
         let offset = offset == -1 ? highWatermark : Offset(offset)
         guard offset >= 0, offset <= highWatermark else { return completion(.offsetOutOfRange) }
         guard offset > logStartOffset else { return completion(.none) }

@@ -114,6 +114,17 @@ import Testing
         #expect(errors == [KafkaError.notLeaderOrFollower.rawValue])
     }
 
+    @Test func `records are deleted by the next leader while this one hands over`() throws {
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        manual.receive(TestClient.frame(.produce, 9, request), on: try manual.connect())
+        manual.settle()
+        leader.agree(followers[0], .appendResponse)
+        manual.broker.shard.manager.transferLeadership(of: leader.replica.id, to: followers[0])
+        var errors: [KafkaError] = []
+        partition.deleteRecords(before: -1) { errors.append($0) }
+        #expect(errors == [.notLeaderOrFollower])
+    }
+
     @Test func `a batch is not appended while too few copies are in sync`() throws {
         let request = ServingTests.produceRequest("t", 0, testBatch(["a"]))
         func produce() throws -> [Int16] {
