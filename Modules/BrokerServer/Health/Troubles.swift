@@ -161,8 +161,9 @@ enum Trouble: Equatable, Sendable {
         case .delayedMessages:
             "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max."
         case .unmovedMessages(let topic, _):
-            "Until then the partition's old segments are not deleted or compacted. Make room, or "
-                + "cancel some messages: martlet delayed list \(topic)"
+            "Until then the partition's old segments are not deleted or compacted. Make room for "
+                + "a copy of them, and in a compacted topic for a compaction, too. They are shown "
+                + "by martlet delayed list \(topic)"
         case .connections:
             "ss -Htn on its machine shows who is connected. Stop clients that leave connections "
                 + "open, add brokers, or raise LimitNOFILE= if that is the limit."
