@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Metadata
 import Model
 import NIOCore
 import RaftHost
