@@ -147,8 +147,8 @@ import Testing
         let response = Task { try await controller.createTopics(request) }
         try await until { world.brokers.hosted(1).count == 2 }
         let next = await world.successor()
-        // The former leader says that it does not know the outcome.
-        #expect(try await response.value.topics.map(\.errorCode) == [7])
+        // The topic is committed; the broker that has asked waits for its leaders.
+        #expect(try await response.value.topics.map(\.errorCode) == [0])
         world.brokers.change(2) { $0.isUp = true }
         world.brokers.change(3) { $0.isUp = true }
         try await next.settle {

@@ -28,6 +28,7 @@ enum TopicHandlers {
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
+        let deadline = NIODeadline.now() + timeout
         controllers.forwardTopics(order, of: request, waiting: timeout) { result in
             switch result {
             case .failure(let refusal):
@@ -48,13 +49,37 @@ enum TopicHandlers {
                 guard !body.validateOnly, !names.isEmpty else {
                     return answer(broker, request, body, refused, created)
                 }
-                broker.metadata.wait(
-                    for: { names.allSatisfy { broker.leaders.areKnown(of: $0) } },
-                    atMost: timeout,
-                    then: { answer(broker, request, body, refused, created) }
-                )
+                waitForLeaders(of: names, until: deadline, broker) { [refused] late in
+                    var refused = refused
+                    let message = "The topic is created; its leaders are not known yet."
+                    for name in late { refused[name] = (.requestTimedOut, message) }
+                    answer(broker, request, body, refused, created)
+                }
             }
         }
+    }
+
+    /// Waits for the leaders of new topics; the completion hears which got none in time.
+    ///
+    /// A controller that stops leading answers before there are any.
+    private static func waitForLeaders(
+        of names: [String],
+        until deadline: NIODeadline,
+        _ broker: Broker,
+        completion: @escaping (_ late: [String]) -> Void
+    ) {
+        // What the controller has seen at the last moment needs time to come here.
+        let end = max(deadline, .now() + .seconds(1))
+        broker.metadata.wait(
+            for: { names.allSatisfy { broker.leaders.areKnown(of: $0) } },
+            atMost: end - .now(),
+            then: {
+                // With too many waiting requests, this one has not waited.
+                guard .now() >= end else { return completion([]) }
+                let known = names.filter { broker.metadata.topic(named: $0) != nil }
+                completion(known.filter { !broker.leaders.areKnown(of: $0) })
+            }
+        )
     }
 
     /// The topics that the controllers are asked for, their cost, and why the others are refused.

@@ -78,6 +78,19 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a topic that gets no leaders in time is no success`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.reference.run { $0.played.startsTopics = false }
+        var request = CreateTopicsRequest()
+        var topic = CreateTopicsRequest.CreatableTopic()
+        (topic.name, topic.numPartitions, topic.replicationFactor) = ("t", 1, 1)
+        (request.topics, request.timeoutMs) = ([topic], 100)
+        let client = try await broker.client()
+        let answer = try await client.call(.createTopics, 7, request, CreateTopicsResponse.self)
+        #expect(answer.topics.map(\.errorCode) == [KafkaError.requestTimedOut.rawValue])
+        try await broker.stop()
+    }
+
     @Test func `a broker whose stream has ended is not named as the controller`() async throws {
         let broker = try await TestBroker.start(shards: 1)
         let client = try await broker.client()

@@ -48,6 +48,8 @@ final class TestController: ControllerAccess {
     var creationError: Int16?
     /// A new topic meets a change of the leader once for each time that it is named here.
     var interrupted: [String] = []
+    /// Whether the partitions of new topics are started.
+    var startsTopics = true
 
     /// Begins with what controllers knew before; nil for a new cluster.
     init(_ known: ClusterMetadata?) { cluster = known ?? ClusterMetadata() }
@@ -168,7 +170,7 @@ final class TestController: ControllerAccess {
                         )
                     )
                 )
-                if let info = cluster.topic(id) { start(info) }
+                if startsTopics, let info = cluster.topic(id) { start(info) }
                 return CreatedTopic(
                     name: topic.name,
                     topicID: id,
