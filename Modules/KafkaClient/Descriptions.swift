@@ -219,7 +219,7 @@ public struct ReassignmentDescription: Equatable, Sendable {
     public var adding: [Int32]
     /// Those that hold one and are to lose it.
     public var removing: [Int32]
-    /// How many copies from before the move are no longer among `replicas`, as after a recovery.
+    /// How many fewer copies there are than before the move, without `adding`; as after a recovery.
     ///
     /// Brokers before release 0.10.41 do not tell that.
     public var lostCopies: Int

@@ -130,7 +130,9 @@ enum ReassignmentHandlers {
         let after = info.desired.map(\.broker)
         answer.addingReplicas = after.filter { !before.contains($0) }.map(\.rawValue)
         answer.removingReplicas = info.brokers.filter { !after.contains($0) }.map(\.rawValue)
-        if withLost { answer.lostCopies = Int32(before.count { !info.brokers.contains($0) }) }
+        // A copy of an earlier target stands in for the one that it has replaced.
+        let present = answer.replicas.count { !answer.addingReplicas.contains($0) }
+        if withLost { answer.lostCopies = Int32(max(0, before.count - present)) }
         return answer
     }
 }
