@@ -14,12 +14,7 @@ import Testing
     @Test func `files go if their messages have come and gone between two looks`() async throws {
         let broker = try await TestBroker.start(shards: 1)
         let configs = ["martlet.delay.enable": "true"]
-        try await broker.reference.run {
-            $0.topicCreator.create(
-                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
-            )
-        }
-        await broker.waitForLeaders(of: "t")
+        try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
         let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"])])
         #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
@@ -58,12 +53,7 @@ import Testing
             "martlet.delay.enable": "true", "cleanup.policy": "compact",
             "min.cleanable.dirty.ratio": "1",
         ]
-        try await broker.reference.run {
-            $0.topicCreator.create(
-                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
-            )
-        }
-        await broker.waitForLeaders(of: "t")
+        try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
         let plain = SampleRecord("b")
         let waiting = SampleRecord(String(repeating: "a", count: 4_000), ["martlet-delay": "1h"])
@@ -119,12 +109,7 @@ import Testing
     @Test func `messages that have no room to move ask for attention`() async throws {
         let broker = try await TestBroker.start(shards: 1)
         let configs = ["martlet.delay.enable": "true"]
-        try await broker.reference.run {
-            $0.topicCreator.create(
-                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
-            )
-        }
-        await broker.waitForLeaders(of: "t")
+        try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
         let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
         for _ in 0..<3 {

@@ -12,12 +12,7 @@ import Testing
     @Test func `a list waits for its turn, and gives it back`() async throws {
         let broker = try await TestBroker.start(shards: 1)
         let configs = ["martlet.delay.enable": "true"]
-        try await broker.reference.run {
-            $0.topicCreator.create(
-                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
-            )
-        }
-        await broker.waitForLeaders(of: "t")
+        try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
         let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"])])
         #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)

@@ -258,10 +258,12 @@ final class TestBroker: Sendable {
     func client() async throws -> TestClient { try await TestClient.connect(port: port) }
 
     /// Creates a topic of one replica and waits until its partitions have leaders.
-    func createTopic(_ name: String, partitions: Int32 = 1) async throws {
+    func createTopic(_ name: String, partitions: Int32 = 1, configs: [String: String] = [:])
+        async throws
+    {
         _ = await reference.wait { (broker, done: @escaping @Sendable (Bool) -> Void) in
             broker.topicCreator.create(
-                NewTopic(name: name, partitions: partitions, replicationFactor: 1)
+                NewTopic(name: name, partitions: partitions, replicationFactor: 1, configs: configs)
             )
             done(true)
         }
