@@ -13,7 +13,7 @@ extension ControllerAccess {
     func forward<Order: InterBrokerRequest>(
         _ order: Order,
         of request: KafkaRequest,
-        waiting time: TimeAmount = .zero,
+        waiting time: TimeAmount,
         completion: @escaping (Result<Order.Response, Refusal>) -> Void
     ) {
         let (broker, requester) = (request.connection.broker, request.requester)

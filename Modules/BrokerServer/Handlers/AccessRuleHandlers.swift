@@ -124,7 +124,7 @@ extension AccessRuleHandlers {
             return answer([])
         }
         let order = AlterAccessRulesRequest(added: added)
-        controllers.forward(order, of: request, waiting: .forControllers) { result in
+        controllers.forward(order, items: \.added, outcomes: \.added, of: request) { result in
             switch result {
             case .success(let response): answer(response.added)
             case .failure(let failure):
@@ -169,7 +169,7 @@ extension AccessRuleHandlers {
             return answer([])
         }
         let order = AlterAccessRulesRequest(removed: wanted)
-        controllers.forward(order, of: request, waiting: .forControllers) { result in
+        controllers.forward(order, items: \.removed, outcomes: \.removed, of: request) { result in
             switch result {
             case .success(let response): answer(response.removed)
             case .failure(let failure):

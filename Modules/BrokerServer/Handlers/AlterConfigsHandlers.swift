@@ -112,7 +112,8 @@ enum AlterConfigsHandlers {
             resources: changes.map(\.change),
             validateOnly: validateOnly
         )
-        controllers.forward(order, of: request, waiting: .forControllers) { result in
+        controllers.forward(order, items: \.resources, outcomes: \.resources, of: request) {
+            result in
             for (number, (place, _)) in changes.enumerated() {
                 switch result {
                 case .success(let response) where number < response.resources.count:

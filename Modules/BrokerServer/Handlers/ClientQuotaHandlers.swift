@@ -163,7 +163,7 @@ extension ClientQuotaHandlers {
             quotas: changes.map(\.alteration),
             validateOnly: body.validateOnly
         )
-        controllers.forward(order, of: request, waiting: .forControllers) { result in
+        controllers.forward(order, items: \.quotas, outcomes: \.quotas, of: request) { result in
             switch result {
             case .failure(let refusal):
                 let failure = Failure(error: refusal.clientError, message: refusal.clientMessage)

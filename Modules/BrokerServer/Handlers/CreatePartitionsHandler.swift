@@ -50,7 +50,13 @@ enum CreatePartitionsHandler {
             validateOnly: body.validateOnly,
             timeoutMs: max(0, body.timeoutMs)
         )
-        controllers.forwardTopics(order, of: request, waiting: timeout) {
+        controllers.forward(
+            order,
+            items: \.topics,
+            outcomes: \.topics,
+            of: request,
+            waiting: timeout
+        ) {
             [refused, topics] result in
             switch result {
             case .failure(let refusal):

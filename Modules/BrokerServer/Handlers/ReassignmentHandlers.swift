@@ -32,16 +32,23 @@ enum ReassignmentHandlers {
         guard let controllers = broker.controllers, !moves.isEmpty else {
             return answer(request, body, [])
         }
-        let timeout = Int64(max(0, min(body.timeoutMs, 30_000)))
+        let timeout = TimeAmount.timeout(body.timeoutMs)
+        let end = broker.eventLoop.now + timeout
         let order = ReassignPartitionsRequest(partitions: moves)
-        controllers.forward(order, of: request) { result in
+        controllers.forward(
+            order,
+            items: \.partitions,
+            outcomes: \.partitions,
+            of: request,
+            waiting: timeout
+        ) { result in
             switch result {
             case .failure(let refusal):
                 answer(request, body, [], refusal)
             case .success(let response):
                 broker.metadata.wait(
                     for: { broker.metadata.version >= response.metadataVersion },
-                    atMost: .milliseconds(timeout),
+                    atMost: max(.zero, end - broker.eventLoop.now),
                     then: { answer(request, body, response.partitions) }
                 )
             }

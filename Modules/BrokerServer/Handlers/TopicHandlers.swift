@@ -29,7 +29,13 @@ enum TopicHandlers {
             timeoutMs: max(0, body.timeoutMs)
         )
         let deadline = NIODeadline.now() + timeout
-        controllers.forwardTopics(order, of: request, waiting: timeout) { result in
+        controllers.forward(
+            order,
+            items: \.topics,
+            outcomes: \.topics,
+            of: request,
+            waiting: timeout
+        ) { result in
             switch result {
             case .failure(let refusal):
                 for topic in topics where refused[topic.name] == nil {
@@ -317,7 +323,13 @@ extension TopicHandlers {
             topics: rest[..<allowed].map { withKnownID($0, broker) },
             force: body.force ? true : nil
         )
-        controllers.forwardTopics(order, of: request, waiting: timeout) { result in
+        controllers.forward(
+            order,
+            items: \.topics,
+            outcomes: \.topics,
+            of: request,
+            waiting: timeout
+        ) { result in
             switch result {
             case .failure(let refusal):
                 answer(rest.map { failure(of: $0, refusal.clientError, refusal.clientMessage) })

@@ -184,7 +184,7 @@ extension UserHandlers {
         changes.settle(users, silence)
         guard let controllers = broker.controllers else { return changes.answer(request) }
         let order = AlterUsersRequest(users: users)
-        controllers.forward(order, of: request, waiting: .forControllers) { result in
+        controllers.forward(order, items: \.users, outcomes: \.users, of: request) { result in
             if case .success(let response) = result {
                 for (user, result) in zip(users, response.users) {
                     let error = KafkaError(code: result.errorCode)

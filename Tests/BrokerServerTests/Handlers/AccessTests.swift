@@ -392,8 +392,11 @@ import Testing
         }
     }
 
-    @Test func `rules are made, found and deleted by what a client asks for`() async throws {
+    @Test(arguments: [false, true])
+    func `rules are made, found and deleted by what a client asks for`(handsOver: Bool) async throws
+    {
         let broker = try await TestBroker.start()
+        try await broker.reference.run { $0.played.handsOver = handsOver }
         let client = try await broker.client()
         typealias Creation = CreateAclsRequest.AclCreation
         func creation(_ type: Int8, _ name: String, _ pattern: Int8, _ operation: Int8) -> Creation

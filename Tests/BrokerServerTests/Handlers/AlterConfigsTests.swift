@@ -53,6 +53,15 @@ struct AlterConfigsTests {
         try await broker.reference.run { $0.metadata.topic(named: "t")?.configs.entries ?? [] }
     }
 
+    @Test func `a change that meets a handover of the controllers is made`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        try await broker.reference.run { $0.played.handsOver = true }
+        let result = try await Self.alter(broker, Self.resource("t", ("retention.ms", 0, "7")))
+        #expect(result.codes == [0] && result.configs == [ConfigEntry("retention.ms", "7")])
+        try await broker.stop()
+    }
+
     @Test func `values are taken in the spellings that Kafka takes`() async throws {
         let broker = try await TestBroker.start()
         var topic = CreateTopicsRequest.CreatableTopic()

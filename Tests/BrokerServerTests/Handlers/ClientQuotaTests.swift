@@ -421,8 +421,9 @@ struct ClientQuotaTests {
         }
     }
 
-    @Test func `quotas are changed and found again by what a client asks for`() async throws {
+    @Test func `quotas are changed and found again, also during a handover`() async throws {
         let broker = try await TestBroker.start()
+        try await broker.reference.run { $0.played.handsOver = true }
         let client = try await broker.client()
         var request = AlterClientQuotasRequest()
         request.entries = [

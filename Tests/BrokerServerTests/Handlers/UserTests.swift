@@ -91,6 +91,20 @@ import Testing
         ).results
     }
 
+    @Test func `a user that meets a handover of the controllers is made`() async throws {
+        let broker = try await TestBroker.start()
+        try await Self.play(broker)
+        try await broker.reference.run { $0.played.handsOver = true }
+        let results = try await Self.alter(
+            broker.client(),
+            [Self.deletion("gone", 1)],
+            [Self.upsertion("a", 1)]
+        )
+        // Nobody can say whether the first attempt has deleted the user that is not there.
+        #expect(results == ["a": 0, "gone": KafkaError.notController.rawValue])
+        try await broker.stop()
+    }
+
     @Test func `users are made, described and deleted, each with its own result`() async throws {
         let broker = try await TestBroker.start()
         let client = try await broker.client()

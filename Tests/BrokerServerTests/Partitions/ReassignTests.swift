@@ -60,6 +60,14 @@ import Testing
         return answer.topics.flatMap(\.partitions)
     }
 
+    @Test func `a move that meets a handover of the controllers is begun`() async throws {
+        let (broker, client) = try await started()
+        try await broker.reference.run { $0.played.handsOver = true }
+        #expect(try await alter(client, "t", to: [2]).code == 0)
+        #expect(try await list(client).map(\.addingReplicas) == [[2]])
+        try await broker.stop()
+    }
+
     /// A broker that leads a partition of its own, in a cluster of three.
     private func started() async throws -> (TestBroker, TestClient) {
         let broker = try await TestBroker.start()

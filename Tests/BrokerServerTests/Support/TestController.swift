@@ -48,6 +48,9 @@ final class TestController: ControllerAccess {
     var creationError: Int16?
     /// A new topic meets a change of the leader once for each time that it is named here.
     var interrupted: [String] = []
+    /// Whether every other change of settings, quotas, users, rules or replicas meets a handover.
+    var handsOver = false
+    private var wasHandingOver = false
     /// Whether the partitions of new topics are started.
     var startsTopics = true
 
@@ -114,6 +117,10 @@ final class TestController: ControllerAccess {
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     ) {
         askers.append(requester)
+        if handsOver, let refusal = Self.notController(request) as? Request.Response {
+            wasHandingOver.toggle()
+            if wasHandingOver { return completion(.success(refusal)) }
+        }
         let response: Any
         switch request {
         case let request as ControllerCreateTopicsRequest: response = create(request)
@@ -137,6 +144,30 @@ final class TestController: ControllerAccess {
             return completion(.failure(Refusal("another answer was expected")))
         }
         completion(.success(response))
+    }
+
+    /// What a leader answers while it hands over; nil for other requests.
+    private static func notController(_ request: Any) -> (any Sendable)? {
+        func results(_ items: [some Any]) -> [NamedResult] {
+            items.map { _ in NamedResult(name: "", errorCode: 41) }
+        }
+        switch request {
+        case let request as ControllerAlterConfigsRequest:
+            return ControllerAlterConfigsResponse(resources: results(request.resources))
+        case let request as ControllerAlterClientQuotasRequest:
+            return ControllerAlterClientQuotasResponse(quotas: results(request.quotas))
+        case let request as AlterUsersRequest:
+            return AlterUsersResponse(users: results(request.users))
+        case let request as AlterAccessRulesRequest:
+            let removed = request.removed.map { _ in RemovedAccessRules(errorCode: 41) }
+            return AlterAccessRulesResponse(added: results(request.added), removed: removed)
+        case let request as ReassignPartitionsRequest:
+            let moves = request.partitions.map {
+                PartitionResult(topicName: $0.topicName, partitionID: $0.partitionID, errorCode: 41)
+            }
+            return ReassignPartitionsResponse(partitions: moves, metadataVersion: 0)
+        default: return nil
+        }
     }
 
     private func create(
