@@ -241,8 +241,8 @@ struct Describe: ToolCommand {
             ["partition", "leader", "epoch", "replicas", "in sync", "offline", "size", ""],
             rightAligned: [0, 1, 2, 6]
         )
-        // Only a move gives a partition more copies than its topic is meant to have.
-        let mayMove = topic.partitions.contains { $0.replicas.count > copies }
+        // Moves are needed only to tell a copy that is coming from one that is behind.
+        let mayMove = topic.partitions.contains { $0.inSync.count < $0.replicas.count }
         let moves = mayMove ? (try? await client.knownReassignments(patiently: false)) ?? [] : []
         let moving = Dictionary(moves.map { ($0.partition, $0) }) { $1 }
         for partition in topic.partitions {

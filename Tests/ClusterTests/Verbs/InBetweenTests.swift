@@ -86,12 +86,13 @@ extension ClusterTests {
             }
         }
 
-        @Test func `a partition that lacks only its new copy is not under-replicated`()
+        @Test(arguments: ["3", "1,3"])
+        func `a partition that lacks only its new copy is not under-replicated`(target: String)
             async throws
         {
-            try await TestCluster.run("only-coming") { cluster in
+            try await TestCluster.run("only-coming-\(target.count)") { cluster in
                 try await prepare(cluster)
-                try await cluster.succeed("cluster", "reassign one --to 3 --no-wait")
+                try await cluster.succeed("cluster", "reassign one --to \(target) --no-wait")
                 try await eventually("the description tells of the move") {
                     try await cluster.succeed("topic", "describe one").contains("reassigning")
                 }
