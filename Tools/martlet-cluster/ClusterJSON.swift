@@ -11,6 +11,8 @@ struct ClusterJSON: Encodable {
         var rack: String?
         var leads: Int
         var holds: Int
+        /// How many of its copies are not in sync.
+        var behind: Int
         var remarks: [String]
         var release: String?
     }
@@ -68,10 +70,16 @@ struct ClusterJSON: Encodable {
     var brokers: [Broker]
     var brokersAway: [Int32]
     var brokersDecommissioned: [Int32]
+    /// Another machine may start with one of these numbers.
+    var brokersReplaceable: [Int32]
     var controllers: [Controller]
     var withoutLeader: [Shortage]
     var underReplicated: [Shortage]
     var moves: [Move]
+    /// Topics with fewer copies than the brokers could hold.
+    var fewCopies: [String]
+    /// Topics whose `min.insync.replicas` is above their number of copies.
+    var notWritable: [String]
     /// Only with `--disks`.
     var disks: [Disk]?
 
@@ -82,6 +90,7 @@ struct ClusterJSON: Encodable {
         brokersAway = Set(report.brokersAway).union(report.addresses.keys)
             .subtracting(brokers.map(\.id)).sorted()
         brokersDecommissioned = report.leavingBrokers
+        brokersReplaceable = report.cluster.releasedBrokers
         let quorum = try? report.controllers.get()
         controllers = (quorum?.controllers ?? []).map {
             Controller(
@@ -96,6 +105,10 @@ struct ClusterJSON: Encodable {
         withoutLeader = report.leaderless.map(Shortage.init)
         underReplicated = report.underReplicated.map(Shortage.init)
         moves = report.moves.map(Move.init)
+        fewCopies = report.thinTopics.map(\.name)
+        notWritable = report.cluster.topics
+            .filter { $0.refusalOfAcksAll(copiesMin: report.copiesMin[$0.name]) != nil }
+            .map(\.name)
         disks = report.directories?.map {
             Disk(
                 broker: $0.broker,
@@ -119,6 +132,9 @@ struct ClusterJSON: Encodable {
                 rack: broker.rack,
                 leads: partitions.count { $0.leader == broker.id },
                 holds: partitions.count { $0.replicas.contains(broker.id) },
+                behind: partitions.count {
+                    $0.replicas.contains(broker.id) && !$0.inSync.contains(broker.id)
+                },
                 remarks: remarks.first { $0.broker == broker.id }?.remarks ?? [],
                 release: broker.condition?.release
             )

@@ -48,6 +48,17 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the status names thin and unwritable topics in its JSON, too`() async throws {
+            try await TestCluster.run("remarks-json") { cluster in
+                try await cluster.succeed("topic", "create one --replication-factor 1")
+                try await cluster.succeed("topic", "alter one --config min.insync.replicas=2")
+                let fields = [#""few_copies":["one"]"#, #""not_writable":["one"]"#, #""behind":0"#]
+                try await eventually("the topic is named") {
+                    fields.allSatisfy(try await json(cluster, "cluster", "status").contains)
+                }
+            }
+        }
+
         @Test func `new copies in the place of lost ones are missed until they are filled`()
             async throws
         {
