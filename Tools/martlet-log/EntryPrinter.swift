@@ -13,7 +13,17 @@ struct ReadRecord {
     /// Whether it is a marker, not a client's record.
     let isControl: Bool
     let key: [UInt8]?
-    let value: [UInt8]?
+    var value: [UInt8]?
+
+    /// The same without what the passwords of users are checked with; for the controllers' log.
+    var withoutSecrets: ReadRecord {
+        guard let text = value.flatMap({ String(validating: $0, as: UTF8.self) }) else {
+            return self
+        }
+        var shown = self
+        shown.value = Array(SecretBytes.hidden(in: text).utf8)
+        return shown
+    }
 }
 
 /// Prints the entries of a group: a line for each, as text or as JSON.
@@ -61,6 +71,7 @@ struct EntryPrinter {
         case .success(let bytes): (records, problem) = Self.records(bytes)
         case .failure(let error): problem = "unreadable: \(error)"
         }
+        if group.identity.group == .metadata { records = records.map(\.withoutSecrets) }
         if isJSON {
             var line = EntryJSON(row, of: group, isCleaned: isCleaned)
             if batch != nil { line.records = records.map(EntryJSON.Record.init) }
@@ -115,8 +126,7 @@ struct EntryPrinter {
     /// Bytes on one line: text in quotes, anything else in hexadecimal, nothing as null.
     private static func word(_ bytes: [UInt8]?) -> String {
         guard let bytes else { return "null" }
-        // The controllers' log also holds what the passwords of users are checked with.
-        if let text = String(validating: bytes, as: UTF8.self).map(SecretBytes.hidden) {
+        if let text = String(validating: bytes, as: UTF8.self) {
             // Any producer can choose it. A quote with a combining mark is another character.
             if printable(text).utf8.elementsEqual(text.utf8) {
                 var quoted = "\""

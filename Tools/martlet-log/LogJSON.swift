@@ -90,10 +90,7 @@ extension EntryJSON.Record {
 
     private static func text(_ bytes: [UInt8]?) -> (String?, base64: String?) {
         guard let bytes else { return (nil, nil) }
-        // The controllers' log also holds what the passwords of users are checked with.
-        if let text = String(validating: bytes, as: UTF8.self).map(SecretBytes.hidden) {
-            return (text, nil)
-        }
+        if let text = String(validating: bytes, as: UTF8.self) { return (text, nil) }
         return (nil, Data(bytes).base64EncodedString())
     }
 }

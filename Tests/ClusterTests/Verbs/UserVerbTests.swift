@@ -120,6 +120,32 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a dump hides the secrets of users, and changes no record of a client`()
+            async throws
+        {
+            try await TestCluster.run("dump-secrets", Self.oneBroker) { cluster in
+                func dump(_ directory: String) async throws -> String {
+                    try await runCommand(
+                        Places.product("martlet-log"),
+                        ["dump", directory, "--values"],
+                        in: cluster.directory
+                    ).output
+                }
+                // With this letter in it, the whole record is printed in hexadecimal.
+                let name = "a\u{200b}b"
+                let made = try await Self.run(cluster, "user", "create", name, input: "word\n")
+                try #require(made.isSuccess, "\(made.report)")
+                try await cluster.succeed("topic", "create orders")
+                _ = try await Self.run(cluster, "produce", "orders", input: "my_secret:1f\n")
+                let records = try await dump(cluster.broker(1).dataDirectory)
+                #expect(records.contains("\"my_secret:1f\""))
+                let changes = try await dump(cluster.controllers[0].dataDirectory)
+                // "(secret)" and "secret:"
+                #expect(changes.contains("2873656372657429"))
+                #expect(!changes.contains("7365637265743a"))
+            }
+        }
+
         @Test func `rules are made, explained and removed`() async throws {
             try await TestCluster.run("acl-verb", Self.oneBroker) { cluster in
                 let allowed = try await Self.run(
