@@ -201,7 +201,8 @@ struct Explain: ToolCommand {
             For example: martlet acl explain app read orders. Other resources are group:NAME, \
             transactional-id:NAME and cluster. Ends with 0 if the user may, and with 1 if not. \
             Only rules are looked at: brokers whose settings say authorization: false ask for \
-            none, and super_users there may do everything.
+            none, and super_users there may do everything. Who has the right create on the \
+            cluster may create every topic, even one for which a rule forbids it.
             """
     )
 
@@ -228,21 +229,36 @@ struct Explain: ToolCommand {
 
     func perform() async throws {
         let rules = try await cluster.withClient("martlet-acl") { client in
-            try await client.accessRules(AccessRuleFilter(kind: resource.resource.kind))
+            var rules = try await client.accessRules(AccessRuleFilter(kind: resource.resource.kind))
+            if createsTopic {
+                rules += try await client.accessRules(AccessRuleFilter(kind: .cluster))
+            }
+            return rules
         }
-        let decision = AccessRights(rules).decision(
-            on: operation.value,
-            resource.resource,
-            by: AccessClient(Principal(user.name), host: host.flatMap { IPAddressBits($0.text) })
-        )
         let asked = "\(operation.value.word) \(resource.text)"
-        switch decision {
+        switch decision(by: AccessRights(rules)) {
         case .rule(let rule) where rule.permission == .allow:
             return print("yes: \(printable(rule.sentence))")
         case .rule(let rule): print("no: \(printable(rule.sentence))")
         case .noRule, .superUser: print("no: no rule lets \(user.name) \(asked)")
         }
         throw ExitCode(ToolStatus.refused.rawValue)
+    }
+
+    private var createsTopic: Bool {
+        operation.value == .create && resource.resource.kind == .topic
+    }
+
+    private func decision(by rights: AccessRights) -> AccessDecision {
+        let address = host.flatMap { IPAddressBits($0.text) }
+        let client = AccessClient(Principal(user.name), host: address)
+        // As in Kafka, brokers look at the cluster first, and then at no rule about the topic.
+        if createsTopic, case .rule(let rule) = rights.decision(on: .create, .cluster, by: client),
+            rule.permission == .allow
+        {
+            return .rule(rule)
+        }
+        return rights.decision(on: operation.value, resource.resource, by: client)
     }
 }
 
