@@ -100,8 +100,7 @@ struct Create: ToolCommand {
                     failures.append((outcome.name, error))
                 } else if dryRun {
                     print("topic '\(outcome.name)' could be created")
-                } else {
-                    let topic = try await Self.whenLed(outcome.name, client)
+                } else if let topic = try await Self.whenLed(outcome.name, client) {
                     let copies = topic.partitions.first?.replicas.count ?? 0
                     print(
                         "created topic '\(topic.name)': "
@@ -109,6 +108,8 @@ struct Create: ToolCommand {
                             + Words.count(copies, "replica") + " each"
                     )
                     warnOfAcksAll(topic, config)
+                } else {
+                    print("created topic '\(outcome.name)', which this user may not describe")
                 }
             }
             if failures.count < outcomes.count { await warnOfDeadLetterTopic(config, client) }
@@ -117,12 +118,15 @@ struct Create: ToolCommand {
     }
 
     /// The topic once every partition has a leader, or as it is when that takes too long.
+    ///
+    /// Nil if the user may not describe it: the right to create does not include that.
     private static func whenLed(
         _ name: String,
         _ client: ClusterClient
-    ) async throws -> TopicDescription {
+    ) async throws -> TopicDescription? {
         for _ in 0..<100 {
             let cluster = try await client.describe(topics: [name])
+            if cluster.topics.first?.error == .topicAuthorizationFailed { return nil }
             if let topic = cluster.topics.first, topic.error == nil, !topic.partitions.isEmpty,
                 topic.partitions.allSatisfy({ $0.leader >= 0 })
             {

@@ -146,6 +146,20 @@ extension ClusterTests {
             }
         }
 
+        @Test func `who may only create topics is told that they are created`() async throws {
+            try await TestCluster.run("create-only", Self.oneBroker) { cluster in
+                let rule = try await Self.run(cluster, "acl", "allow", "ANONYMOUS", "--create", "*")
+                try #require(rule.isSuccess, "\(rule.report)")
+                let broker = cluster.broker(1)
+                #expect(try await broker.stop() == .status(0))
+                try broker.addSetting("authorization: true\nsuper_users: [\"User:admin\"]")
+                try broker.start()
+                try await broker.waitUntilReady()
+                let said = try await cluster.succeed("topic", "create a b")
+                #expect(said.contains("created topic 'a'") && said.contains("created topic 'b'"))
+            }
+        }
+
         @Test func `rules are made, explained and removed`() async throws {
             try await TestCluster.run("acl-verb", Self.oneBroker) { cluster in
                 let allowed = try await Self.run(
