@@ -53,7 +53,7 @@ struct SettingsText {
             if present.count == 1, ["", "[]", "{}"].contains(Self.value(present[0])) {
                 lines.replaceSubrange(place, with: block)
                 outcome.changed.append(key)
-            } else if Self.value(present[0]).isEmpty, Self.isFlat(block) {
+            } else if Self.value(present[0]).isEmpty, Self.isFlatGroup(block) {
                 add(block.dropFirst(), below: key, filesAt: prefix, &outcome)
             } else {
                 outcome.kept.append(key)
@@ -101,8 +101,10 @@ struct SettingsText {
         var end = start + 1
         for index in lines.indices[end...] {
             let line = lines[index]
-            if line.hasPrefix(" "), Self.isContent(line) { end = index + 1 }
-            guard line.isEmpty || line.hasPrefix(" ") || line.hasPrefix("#") else { break }
+            // Programs that write YAML put the items of a list at the left edge.
+            let isBelow = line.hasPrefix(" ") || line.hasPrefix("- ")
+            if isBelow, Self.isContent(line) { end = index + 1 }
+            guard isBelow || line.isEmpty || line.hasPrefix("#") else { break }
         }
         return start..<end
     }
@@ -133,8 +135,8 @@ struct SettingsText {
         return String(value.dropFirst().dropLast())
     }
 
-    /// Whether a group holds nothing but lines `name: value`.
-    private static func isFlat(_ block: [String]) -> Bool {
-        block.dropFirst().allSatisfy { name($0) != nil && !value($0).isEmpty }
+    /// Whether a key has lines below it, all of the form `name: value`.
+    private static func isFlatGroup(_ block: [String]) -> Bool {
+        block.count > 1 && block.dropFirst().allSatisfy { name($0) != nil && !value($0).isEmpty }
     }
 }

@@ -324,6 +324,28 @@ extension ClusterTests {
             }
         }
 
+        @Test(arguments: ["- ", "  - "])
+        func `a list of super users with a line for each stays, and is named`(dash: String)
+            async throws
+        {
+            try await onDesk { desk in
+                let etc = try await desk.prepareMachine()
+                let users = "super_users:\n\(dash)User:ops\n"
+                let shipped = readFile("\(etc)/brokerd.yaml")
+                try writeFile(
+                    "\(etc)/brokerd.yaml",
+                    users + shipped.replacing("super_users", with: "#")
+                )
+                let done = try await desk.cert("install", "\(desk.store)/machines/b1", "--etc", etc)
+                #expect(
+                    done.isSuccess && done.output.contains("as they are: super_users"),
+                    "\(done.report)"
+                )
+                let isKept = readFile("\(etc)/brokerd.yaml").hasPrefix(users)
+                #expect(isKept)
+            }
+        }
+
         @Test func `settings get what they lack, and the daemons take them`() async throws {
             try await onDesk { desk in
                 let etc = try await desk.prepareMachine()
