@@ -195,7 +195,7 @@ public struct BrokerSettings: Equatable, Sendable {
 extension SettingsReader {
     fileprivate func brokerID() -> BrokerID? {
         let id = optionalInteger("broker_id", in: 0...Int(Int32.max))
-        if id == nil && line("broker_id") == nil {
+        if !hasValue("broker_id") {
             missing("broker_id", "a number that no other broker of the cluster has")
         }
         return id.map { BrokerID(BrokerID.RawValue($0)) }

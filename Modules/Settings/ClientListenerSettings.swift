@@ -128,7 +128,7 @@ extension SettingsReader {
         let sasl = mechanisms()
         let isInsecure = flag("insecure", default: false)
         guard let address else {
-            if line("address") == nil { missing("address", "host:port, such as 0.0.0.0:9093") }
+            if !hasValue("address") { missing("address", "host:port, such as 0.0.0.0:9093") }
             return nil
         }
         if tls == .off, !address.isLoopback, !isInsecure {

@@ -72,7 +72,7 @@ public struct ControllerSettings: Equatable, Sendable {
 
     init?(_ reader: SettingsReader) {
         let id = reader.optionalInteger("controller_id", in: 1...Int(Int32.max))
-        if id == nil && reader.line("controller_id") == nil {
+        if !reader.hasValue("controller_id") {
             reader.missing("controller_id", "the number of one of the controllers")
         }
         dataDirectory = reader.text("data_directory", default: "/var/lib/martlet/controller")

@@ -46,6 +46,9 @@ final class SettingsReader {
         problems.add(nil, "\(prefix)\(key) is missing: \(what)")
     }
 
+    /// Whether a key is there with a value, which may be a wrong one.
+    func hasValue(_ key: String) -> Bool { entry(key) != nil }
+
     /// The line of a key, for a problem that concerns two keys.
     func line(_ key: String) -> Int? { entries.first { $0.key == key }?.line }
 

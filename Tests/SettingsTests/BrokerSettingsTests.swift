@@ -252,6 +252,7 @@ private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
                 ]
         )
         #expect(problems("").count == 2)
+        #expect(problems("broker_id:\n") == problems(""))
         #expect(problems("# only a comment\n").count == 2)
         #expect(problems(least + "rack:\n") == [])
     }

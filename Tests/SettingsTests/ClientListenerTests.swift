@@ -79,6 +79,7 @@ import Testing
         arguments: [
             (#"secure: {address: "10.0.0.1:9093"}"#, "without TLS: set tls: on"),
             (#"secure: {tls: on}"#, "client_listeners.secure.address is missing"),
+            (#"secure: {address: , tls: on}"#, "client_listeners.secure.address is missing"),
             (#"secure: {address: "0.0.0.0:9093", tls: on}"#, "which nobody can"),
             (#"client: {address: "127.0.0.1:1"}"#, "a name has 1 to 32 letters"),
             (#""a b": {address: "127.0.0.1:1"}"#, "a name has 1 to 32 letters"),
