@@ -15,8 +15,8 @@ struct Reset: ToolCommand {
             martlet group reset <name> --file <path> [<option>]
             """,
         discussion: """
-            Shows the plan first, and asks. Without a terminal nothing is changed unless --yes is \
-            given. Offsets that a partition does not have become the nearest that it has. Lines of \
+            Shows the plan first, and asks unless --yes is given; a y that is piped in counts, \
+            too. Offsets that a partition does not have become the nearest that it has. Lines of \
             a file are topic,partition,offset, as `describe --export` prints them.
 
             A share group gets every record from the new offset on again, also those that were done.

@@ -313,8 +313,8 @@ struct Delete: ToolCommand {
         abstract: "Deletes topics with all their records.",
         usage: "martlet topic delete <name> ... [<option> ...]",
         discussion: """
-            It says what would go, and asks; without a terminal nothing is deleted unless --yes is \
-            given. It ends when the brokers that are online know of it; they free the disk a \
+            It says what would go, and asks unless --yes is given; a y that is piped in counts, \
+            too. It ends when the brokers that are online know of it; they free the disk a \
             moment later. One that is away may serve the topic until it hears a controller: see \
             martlet-clients(7). Where auto_create_topics is true, a producer that still runs \
             creates the topic anew, without records.

@@ -10,8 +10,8 @@ struct Trim: ToolCommand {
         abstract: "Deletes a topic's oldest records, on every replica.",
         usage: "martlet topic trim <name> --before <place> [<option> ...]",
         discussion: """
-            They cannot be restored, so it shows what would go, and asks. Without a terminal \
-            nothing is deleted unless --yes is given. Retention does the same by itself: \
+            They cannot be restored, so it shows what would go, and asks unless --yes is given; \
+            a y that is piped in counts, too. Retention does the same by itself: \
             `martlet topic alter <name> --config retention.ms=7d` keeps a week.
             """
     )
