@@ -173,8 +173,8 @@ actor MessageRuns {
             let end = try await units.run(unit)
             let verdict = Verdict(end)
             // How a unit fails that we have stopped says nothing about its message.
-            let isOurs = runs[message.ticket]?.isStopped == true && verdict != .accepted
-            return isOurs ? (.released, "stopped, \(end.text)") : (verdict, end.text)
+            let isCutShort = runs[message.ticket]?.isStopped == true && verdict != .accepted
+            return isCutShort ? (.released, "stopped, \(end.text)") : (verdict, end.text)
         } catch {
             return (.notStarted, "\(error)")
         }

@@ -85,7 +85,7 @@ public struct ActivityNotes: Sendable {
     /// Nothing.
     public init() {}
 
-    /// Adds what another shard has found.
+    /// Adds what another shard has found, except for the latencies: those are of the whole broker.
     public mutating func add(_ other: ActivityNotes) {
         topics.merge(other.topics) { own, other in
             var sum = own

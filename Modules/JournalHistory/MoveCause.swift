@@ -125,7 +125,9 @@ struct MoveCause {
             if entry.isEvent(.leaderLost) { return entry.group == group }
             // A process that has started since then is not the one that led.
             if from.term == 0, entry.isEvent(.daemonReady) { return true }
-            return entry.ends(writerOf: entry) || !(first.isOfManager || entry.hasWriter(of: first))
+            let tellsOfOwnEnd = entry.ends(writerOf: entry)
+            let isOfNextProcess = !first.isOfManager && !entry.hasWriter(of: first)
+            return tellsOfOwnEnd || isOfNextProcess
         }
         guard let place, all[place].host == first.host else { return nil }
         let end = all[place]

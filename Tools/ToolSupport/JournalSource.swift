@@ -62,7 +62,9 @@ public enum JournalSource: CustomStringConvertible {
         guard let time = TimeText.milliseconds(text, now: now), time / 1_000 <= secondsMax else {
             return nil
         }
-        return text.contains("-") || time > secondsMax ? time : time * 1_000
+        // A date and a time such as -5m have a dash, and are in milliseconds already.
+        let isSeconds = !text.contains("-") && time <= secondsMax
+        return isSeconds ? time * 1_000 : time
     }
 
     /// By itself, ssh waits two minutes for a machine that is off, and for ever for one that hangs.

@@ -41,7 +41,7 @@ final class ProduceLoad: Sendable {
         settings.inFlightPerPartitionMax = options.idempotence ? 5 : options.inFlight
         settings.bufferedBytesMax = 1 << 30
         settings.linger = options.rate == nil ? .zero : .milliseconds(1)
-        let source = NIOLoopBoundSource(options: options, partitions: partitions)
+        let source = RecordSource(options: options, partitions: partitions)
         let hasAnswers = settings.acks != Acks.none
         let producer = await Producer(client, options: settings) { [self] producer, report in
             take(report)
@@ -102,7 +102,7 @@ private func randomLetters(count: Int) -> [UInt8] {
 /// Makes the records; the tag of each is the time at which it was made.
 ///
 /// - Thread: `fill`, `start` and `resume` on the client's event loop; the rest anywhere.
-private final class NIOLoopBoundSource: Sendable {
+private final class RecordSource: Sendable {
     private struct State {
         var partition = 0
         var bytes = 0

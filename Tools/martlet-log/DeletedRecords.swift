@@ -26,7 +26,7 @@ struct DeletedRecords {
     }
 
     /// Whether a problem is about a batch that cannot be read, and that nobody will ask for.
-    func explain(_ problem: LogProblem) -> Bool {
+    func isHarmless(_ problem: LogProblem) -> Bool {
         guard let index = problem.index,
             let row = try? inspector.rows(of: group, from: index, count: 1).first,
             row.isBatch, row.nextOffset <= end

@@ -98,12 +98,12 @@ struct Verify: ToolCommand {
         var (problems, harmless) = (found.problems, [LogProblem]())
         if !problems.isEmpty {
             let deleted = DeletedRecords(of: found.group, in: inspector)
-            if problems.count > Self.problemsMax, problems.contains(where: deleted.explain) {
+            if problems.count > Self.problemsMax, problems.contains(where: deleted.isHarmless) {
                 found = inspector.verify(group, problemsMax: Self.harmlessMax, flaw: flaw)
             }
             problems = []
             for problem in found.problems {
-                if deleted.explain(problem) {
+                if deleted.isHarmless(problem) {
                     harmless.append(problem)
                 } else {
                     problems.append(problem)
