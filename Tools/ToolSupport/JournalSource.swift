@@ -59,12 +59,11 @@ public enum JournalSource: CustomStringConvertible {
     /// - Returns: milliseconds since 1970; nil for other words, and after the year 5000.
     public static func milliseconds(_ text: String, now: Int64) -> Int64? {
         let secondsMax: Int64 = 99_999_999_999
+        if let seconds = TimeText.number(text), seconds <= secondsMax { return seconds * 1_000 }
         guard let time = TimeText.milliseconds(text, now: now), time / 1_000 <= secondsMax else {
             return nil
         }
-        // A date and a time such as -5m have a dash, and are in milliseconds already.
-        let isSeconds = !text.contains("-") && time <= secondsMax
-        return isSeconds ? time * 1_000 : time
+        return time
     }
 
     /// By itself, ssh waits two minutes for a machine that is off, and for ever for one that hangs.

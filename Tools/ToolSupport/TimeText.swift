@@ -4,10 +4,12 @@ import Glibc
 ///
 /// - Shape: a date may be followed by a time of day, to the minute or better, and by `Z` or an
 ///   offset such as `+02:00`; without one the machine's time zone counts. `-5m` is five minutes
-///   ago, with the units s, m, h, d and w.
+///   ago, with the units s, m, h, d and w. A number counts milliseconds. One of ten digits is no
+///   time: it comes from `date +%s`, and would be a day in 1970.
 public enum TimeText {
     /// What help and errors show.
-    public static let examples = "@2026-12-17T10:00, or -5m (s, m, h, d, w) for a while ago"
+    public static let examples =
+        "@2026-12-17T10:00, @1781000000000 (milliseconds), or -5m (s, m, h, d, w) for a while ago"
 
     /// Reads a time.
     ///
@@ -16,9 +18,14 @@ public enum TimeText {
     public static func milliseconds(_ text: String, now: Int64) -> Int64? {
         if text.hasPrefix("-") { return ago(text.dropFirst(), now: now) }
         guard text.hasPrefix("@") else { return nil }
-        let rest = text.dropFirst()
-        if rest.utf8.allSatisfy(isDigit) { return Int64(rest) }
-        return date(rest)
+        guard let number = number(text) else { return date(text.dropFirst()) }
+        return (1_000_000_000...9_999_999_999).contains(number) ? nil : number
+    }
+
+    /// The number of a text such as `@1781000000`, whatever its unit.
+    static func number(_ text: String) -> Int64? {
+        let digits = text.dropFirst()
+        return text.hasPrefix("@") && digits.utf8.allSatisfy(isDigit) ? Int64(digits) : nil
     }
 
     private static let units: [Character: Int64] = [
