@@ -17,11 +17,10 @@ struct ReadRecord {
 
     /// The same without what the passwords of users are checked with; for the controllers' log.
     var withoutSecrets: ReadRecord {
-        guard let text = value.flatMap({ String(validating: $0, as: UTF8.self) }) else {
-            return self
-        }
         var shown = self
-        shown.value = Array(SecretBytes.hidden(in: text).utf8)
+        shown.value = value.map {
+            Array(SecretBytes.hidden(in: String(decoding: $0, as: UTF8.self)).utf8)
+        }
         return shown
     }
 }
