@@ -163,9 +163,9 @@ struct Delete: ToolCommand {
         of name: String,
         _ client: ClusterClient
     ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError)] {
-        if try await client.describe(group: name).kind == .share {
-            return try await deleteShareOffsets(of: name, client)
-        }
+        let group = try await client.describe(group: name)
+        guard !group.isAbsent else { throw .refused(.groupIDNotFound, message: nil) }
+        if group.kind == .share { return try await deleteShareOffsets(of: name, client) }
         try await client.requireVisible(topics: topic.map(\.topic))
         let committed = try await client.offsets(ofGroup: name).keys.filter { partition in
             topic.contains { place in

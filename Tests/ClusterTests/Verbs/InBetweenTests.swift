@@ -33,6 +33,15 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a group that does not exist has no offsets to delete`() async throws {
+            try await TestCluster.run("no-such-group") { cluster in
+                try await cluster.succeed("topic", "create one")
+                let run = try await cluster.attempt("group", "delete typo --topic one")
+                #expect(run.exit == .status(1) && run.errors.contains("typo"), "\(run.report)")
+                try await cluster.succeed("group", "delete typo --topic one --if-exists")
+            }
+        }
+
         @Test func `the status has the moves in its JSON, too`() async throws {
             try await TestCluster.run("moves-json") { cluster in
                 try await prepare(cluster)
