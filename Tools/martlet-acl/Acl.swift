@@ -169,14 +169,16 @@ struct List: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
+        // Kafka's filters cannot ask for all that counts for a prefix.
+        let prefix = on?.pattern == .prefixed ? on?.resource.name : nil
         let filter = AccessRuleFilter(
             kind: on?.resource.kind,
-            name: on?.resource.name,
-            pattern: on == nil ? .any : on?.pattern == .prefixed ? .prefixed : .match,
+            name: prefix == nil ? on?.resource.name : nil,
+            pattern: on == nil || prefix != nil ? .any : .match,
             principal: user?.text
         )
         let rules = try await cluster.withClient("martlet-acl") { client in
-            try await client.accessRules(filter)
+            try await client.accessRules(filter).filter { prefix.map($0.countsForSome) ?? true }
         }.sorted { ($0.principal, $0) < ($1.principal, $1) }
         if output.isJSON(cluster) { return try Terminal.put(json: rules.map(RuleJSON.init)) }
         guard !rules.isEmpty else { return Terminal.say("martlet acl: no rules") }
@@ -189,6 +191,15 @@ struct List: ToolCommand {
             ])
         }
         print(table.text, terminator: "")
+    }
+}
+
+extension AccessRule {
+    /// Whether it counts for any name that begins with a prefix.
+    fileprivate func countsForSome(withPrefix prefix: String) -> Bool {
+        let name = resource.name
+        if name.hasPrefix(prefix) { return true }
+        return pattern == .prefixed ? prefix.hasPrefix(name) : name == Self.wildcard
     }
 }
 
