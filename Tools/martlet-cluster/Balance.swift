@@ -35,10 +35,10 @@ struct Balance: ToolCommand {
             var isCopying = try await Self.isCopying(client)
             let plan = try await client.plan(.copies)
             if isDryRun, output.isJSON(cluster) { return try Terminal.put(json: PlanJSON(plan)) }
-            guard plan.moveCount > 0 else { return Self.printEnd(isCopying: isCopying) }
+            guard plan.moveCount > 0 else { return await Self.printEnd(isCopying, client) }
             await Plan.show(plan, client)
             guard !isDryRun else {
-                if isCopying { Self.printEnd(isCopying: true) }
+                for line in await Self.leftOut(isCopying, client) { print(line) }
                 return try await Self.requireRoom(for: plan.moves, client)
             }
             // Every round makes a new plan: the cluster may have changed, and the moves that are
@@ -62,7 +62,7 @@ struct Balance: ToolCommand {
                     advice: "The others are balanced. Run this again when nothing is wrong there."
                 )
             }
-            Self.printEnd(isCopying: isCopying)
+            await Self.printEnd(isCopying, client)
         }
     }
 
@@ -86,9 +86,29 @@ struct Balance: ToolCommand {
         try await client.reassignments().contains { !$0.adding.isEmpty }
     }
 
-    private static func printEnd(isCopying: Bool) {
-        guard isCopying else { return print("the cluster is balanced") }
-        print("partitions that are still getting copies were left out: run this again later")
+    private static func printEnd(_ isCopying: Bool, _ client: ClusterClient) async {
+        let lines = await leftOut(isCopying, client)
+        print(lines.isEmpty ? "the cluster is balanced" : lines.joined(separator: "\n"))
+    }
+
+    /// What a plan does not cover now, a line for each reason.
+    private static func leftOut(_ isCopying: Bool, _ client: ClusterClient) async -> [String] {
+        let known = Set(await client.brokerAddresses().keys)
+        let online = try? await client.describe(topics: []).brokers.map(\.id)
+        let away = online.map { known.subtracting($0).sorted() } ?? []
+        var lines: [String] = []
+        if !away.isEmpty {
+            lines.append(
+                "broker \(Words.list(away)) is away, and was left out with its partitions: "
+                    + "run this again when it is back or removed"
+            )
+        }
+        if isCopying {
+            lines.append(
+                "partitions that are still getting copies were left out: run this again later"
+            )
+        }
+        return lines
     }
 }
 

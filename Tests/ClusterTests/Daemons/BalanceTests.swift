@@ -49,8 +49,12 @@ extension ClusterTests {
                 try await cluster.succeed("cluster", "reassign one --to 1")
                 let calm = try await cluster.succeed("cluster", "balance --dry-run")
                 #expect(calm == "the cluster is balanced\n")
-                // A move to a broker that is away does not end.
                 #expect(try await cluster.broker(3).stop() == .status(0))
+                try await eventually("a plan names the broker that is away") {
+                    try await cluster.succeed("cluster", "balance --dry-run")
+                        .hasPrefix("broker 3 is away, and was left out")
+                }
+                // A move to a broker that is away does not end.
                 try await cluster.succeed("cluster", "reassign one --to 1,3 --no-wait")
                 try await eventually("an empty plan says it") {
                     let text = try await cluster.succeed("cluster", "balance --dry-run")
