@@ -128,8 +128,11 @@ struct Alter: ToolCommand {
                         "topic '\(printable(outcome.name))' \(dryRun ? "could be" : "is") changed"
                     )
                     warnOfCompaction(outcome.name, config)
-                    if !dryRun, config.contains(where: { $0.name == minInsyncReplicas }) {
-                        warnOfAcksAll(try await client.describe(topic: outcome.name), config)
+                    // The right to change settings does not include that to describe.
+                    if !dryRun, config.contains(where: { $0.name == minInsyncReplicas }),
+                        let topic = try? await client.describe(topic: outcome.name)
+                    {
+                        warnOfAcksAll(topic, config)
                     }
                 }
             }

@@ -150,14 +150,31 @@ extension ClusterTests {
             try await TestCluster.run("create-only", Self.oneBroker) { cluster in
                 let rule = try await Self.run(cluster, "acl", "allow", "ANONYMOUS", "--create", "*")
                 try #require(rule.isSuccess, "\(rule.report)")
-                let broker = cluster.broker(1)
-                #expect(try await broker.stop() == .status(0))
-                try broker.addSetting("authorization: true\nsuper_users: [\"User:admin\"]")
-                try broker.start()
-                try await broker.waitUntilReady()
+                try await Self.checkRights(in: cluster)
                 let said = try await cluster.succeed("topic", "create a b")
                 #expect(said.contains("created topic 'a'") && said.contains("created topic 'b'"))
             }
+        }
+
+        @Test func `who may only change settings is told that they are changed`() async throws {
+            try await TestCluster.run("alter-only", Self.oneBroker) { cluster in
+                try await cluster.succeed("topic", "create a b")
+                let rule = "allow ANONYMOUS --operation alter-configs --on a b"
+                try await cluster.succeed("acl", rule)
+                try await Self.checkRights(in: cluster)
+                let change = "alter a b --config min.insync.replicas=1"
+                let said = try await cluster.succeed("topic", change)
+                #expect(said == "topic 'a' is changed\ntopic 'b' is changed\n")
+            }
+        }
+
+        /// Restarts the only broker, so that rules count for ANONYMOUS.
+        private static func checkRights(in cluster: TestCluster) async throws {
+            let broker = cluster.broker(1)
+            #expect(try await broker.stop() == .status(0))
+            try broker.addSetting("authorization: true\nsuper_users: [\"User:admin\"]")
+            try broker.start()
+            try await broker.waitUntilReady()
         }
 
         @Test func `rules are made, explained and removed`() async throws {
