@@ -45,14 +45,26 @@ struct Describe: ToolCommand {
             let wanted: [(String, GroupKind?)] =
                 listed?.groups.map { ($0.name, $0.kind) } ?? names.map { ($0, nil) }
             var reports: [GroupReport] = []
+            var hidden = 0
             for (name, kind) in wanted {
-                let report = try await Self.report(of: name, kind, client)
+                let report: GroupReport
+                do {
+                    report = try await Self.report(of: name, kind, client)
+                } catch KafkaClientError.refused(.groupAuthorizationFailed, _) where names.isEmpty {
+                    // Who may describe the cluster gets the names of all groups.
+                    hidden += 1
+                    continue
+                }
                 if report.group.isAbsent, report.partitions.isEmpty {
                     // One of the list may have gone meanwhile.
                     if names.isEmpty { continue }
                     throw KafkaClientError.refused(.groupIDNotFound, message: nil).ofGroup(name)
                 }
                 reports.append(report)
+            }
+            if hidden > 0 {
+                let count = Words.count(hidden, "group")
+                Terminal.say("martlet group: left out: \(count) that this user may not describe")
             }
             if export {
                 let partitions = reports.flatMap(\.partitions)

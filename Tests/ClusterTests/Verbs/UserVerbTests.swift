@@ -168,6 +168,23 @@ extension ClusterTests {
             }
         }
 
+        @Test func `who sees all groups gets those that it may describe`() async throws {
+            try await TestCluster.run("some-groups", Self.oneBroker) { cluster in
+                try await cluster.succeed("topic", "create a")
+                for group in ["other", "own"] {
+                    try await cluster.succeed("group", "reset \(group) a --to earliest --yes")
+                }
+                let rule = "allow ANONYMOUS --operation describe --on cluster '*' group:own"
+                try await cluster.succeed("acl", rule)
+                try await Self.checkRights(in: cluster)
+                try await eventually("one group is shown, and the other is counted") {
+                    let said = try await cluster.attempt("group", "describe")
+                    return said.isSuccess && said.output.hasPrefix("group        own\n")
+                        && said.errors.contains("left out: 1 group that")
+                }
+            }
+        }
+
         /// Restarts the only broker, so that rules count for ANONYMOUS.
         private static func checkRights(in cluster: TestCluster) async throws {
             let broker = cluster.broker(1)
