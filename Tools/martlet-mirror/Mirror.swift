@@ -135,7 +135,19 @@ struct Mirror: ToolCommand {
                 groupSource: groupSource,
                 endsWhenCopied: exit
             )
+            await warnOfUnusedPatterns(choice, source)
             try await loop.run()
+        }
+    }
+
+    /// A mistyped pattern would leave its topics behind without a word; names are told of later.
+    private func warnOfUnusedPatterns(_ choice: TopicChoice, _ source: ClusterClient) async {
+        guard !topics.isEmpty,
+            let names = try? await source.describe(topics: nil).topics.map(\.name)
+        else { return }
+        let missing = choice.missing(among: names)
+        for pattern in choice.unused(among: names) where !missing.contains(pattern) {
+            Terminal.say("martlet mirror: warning: no topic there fits '\(pattern)' now")
         }
     }
 }

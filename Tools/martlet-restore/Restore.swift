@@ -81,6 +81,9 @@ struct Restore: ToolCommand {
         guard !manifest.topics.isEmpty else {
             throw ToolFailure(.refused, "the backup has no such topic")
         }
+        for pattern in TopicChoice(topics).unused(among: manifest.topics.map(\.name)) {
+            Terminal.say("martlet restore: warning: no topic fits '\(pattern)'")
+        }
         guard newName == nil || manifest.topics.count == 1 else {
             throw ToolFailure(
                 .usage,

@@ -20,6 +20,23 @@ extension ClusterTests {
             )
         }
 
+        @Test func `a pattern that fits no topic is named`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("typo-there", shape) { there in
+                try await there.succeed("topic", "create a b")
+                try await there.succeed("backup", "a --to saved")
+                try await TestCluster.run("typo-here", shape) { here in
+                    let folder = "\(there.directory)/saved"
+                    let restored = try await Self.run("restore \(folder) a typo*", here)
+                    #expect(restored.errors.contains("fits 'typo*'"), "\(restored.report)")
+                    let line = "mirror b typo* --exit --from \(there.bootstrap)"
+                    let mirrored = try await Self.run(line, here)
+                    #expect(mirrored.errors.contains("fits 'typo*'"), "\(mirrored.report)")
+                }
+            }
+        }
+
         /// One test, since brokers count dead letters only every ten seconds.
         @Test func `dead letters that wait are told of, and so is a coordinator that is away`()
             async throws
