@@ -144,6 +144,13 @@ extension ClusterViewer {
                 let time = OffsetPosition.timestamp(Self.now - age / 10 * 9)
                 risk.young = await offsets(of: names.prefix(500), at: time, survey)
             }
+            if rules?.bytes != nil {
+                // Only the leaders are asked: they have just answered.
+                let some = Array(names.prefix(500))
+                let leaders = Set(some.compactMap(survey.leader))
+                let brokers = survey.cluster.brokers.filter { leaders.contains($0.address) }
+                risk.sizes = await client.sizes(of: some, on: brokers)
+            }
             return (topic, risk)
         }
         risks.merge(found) { $1 }

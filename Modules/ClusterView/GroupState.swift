@@ -141,13 +141,17 @@ struct RetentionRisk: Sendable {
     let end: ContinuousClock.Instant
     /// The first offset of each partition that is younger; -1 if none is.
     var young: [PartitionName: Int64] = [:]
+    /// The bytes of each partition, if their number is limited and the user may see it.
+    var sizes: [PartitionName: Int64] = [:]
 
     /// Whether a group that stands at `position` has not read such records.
     func threatens(_ name: PartitionName, position: Int64, log: Range<Int64>) -> Bool {
         guard log.contains(position) else { return false }
         if let offset = young[name], offset < 0 || position < offset { return true }
-        // A log that has lost records and is limited by size is as long as it may be.
-        return rules?.bytes != nil && log.lowerBound > 0
+        guard let limit = rules?.bytes else { return false }
+        // Where the size is not known, records that are gone are the only sign of a full log.
+        let isFull = log.lowerBound > 0 && sizes[name] ?? limit >= limit / 10 * 9
+        return isFull
             && position - log.lowerBound < (log.upperBound - log.lowerBound) / 10
     }
 }

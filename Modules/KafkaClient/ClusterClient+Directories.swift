@@ -54,8 +54,13 @@ extension ClusterClient {
     /// How many bytes each of these partitions has on a broker, as far as brokers tell.
     ///
     /// If a partition has several copies, the size is that of the largest one.
-    public func sizes(of partitions: [PartitionName]) async -> [PartitionName: Int64] {
-        await directories(of: partitions).reduce(into: [:]) { sizes, directory in
+    ///
+    /// - Parameter brokers: who is asked; nil for all.
+    public func sizes(
+        of partitions: [PartitionName],
+        on brokers: [BrokerDescription]? = nil
+    ) async -> [PartitionName: Int64] {
+        await directories(of: partitions, on: brokers).reduce(into: [:]) { sizes, directory in
             sizes.merge(directory.copies, uniquingKeysWith: max)
         }
     }

@@ -94,6 +94,13 @@ import Testing
         #expect(!sized.threatens(name, position: 5, log: 0..<100))
     }
 
+    @Test(arguments: [(899, false), (900, true)] as [(Int64, Bool)])
+    func `a log that was trimmed is a threat only near its limit`(size: Int64, isOne: Bool) {
+        var risk = RetentionRisk(rules: RetentionRules(configs("delete", "-1", "1000")), end: .now)
+        risk.sizes[name] = size
+        #expect(risk.threatens(name, position: 105, log: 100..<200) == isOne)
+    }
+
     @Test func `ten thousand partitions without a broker are a short overview`() {
         let partition = PartitionDescription(
             id: 0,
