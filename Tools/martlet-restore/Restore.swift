@@ -66,6 +66,9 @@ struct Restore: ToolCommand {
         if let newName, TopicName(newName) == nil {
             throw ValidationError("'\(newName)' is no topic name")
         }
+        if let newName, TopicName(newName)?.isInternal == true {
+            throw ValidationError("'\(newName)' is the name of an internal topic")
+        }
         guard replicationFactor ?? 1 > 0 else {
             throw ValidationError("--replication-factor must be at least 1")
         }

@@ -243,6 +243,8 @@ extension ClusterTests {
         private static func restoreOldRecords(_ cluster: TestCluster) async throws {
             let folder = "\(cluster.directory)/old"
             try makeBackup(folder)
+            let own = try await cluster.attempt("restore", "\(folder) --as __transaction_state")
+            #expect(own.errors.contains("name of an internal topic"), "\(own.report)")
             let typo = try await cluster.attempt("restore", "\(folder) paid ordres --as typo")
             #expect(!typo.isSuccess && typo.errors.contains("ordres"), "\(typo.report)")
             let restored = try await cluster.attempt("restore", folder)
