@@ -42,7 +42,11 @@ struct Brokers: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "brokers",
         abstract: "Lists the brokers that answer: number, address and rack.",
-        usage: "martlet cluster brokers [<option> ...]"
+        usage: "martlet cluster brokers [<option> ...]",
+        discussion: """
+            With --json it also tells what each one holds, and needs the same rights as `martlet \
+            cluster status`.
+            """
     )
 
     @OptionGroup var output: OutputOptions
