@@ -147,7 +147,9 @@ actor Sessions {
             attempts.forgive(address)
             throw error
         }
-        for (login, _) in logins {
+        // The broker audits each refusal, so the ways that cannot succeed come last.
+        let likely = logins.filter { Self.fits($0.1, before) }
+        for (login, _) in likely + logins.filter({ !Self.fits($0.1, before) }) {
             let link = try makeLink(login)
             do {
                 _ = try await link.client.describe(topics: [])
@@ -173,8 +175,7 @@ actor Sessions {
             guard token.utf8.count <= 16 << 10 else { throw PageFailure(400, "too long a token") }
             return [(.token { token }, .oauthBearer)]
         }
-        let scram = [SaslMechanism.scramSHA512, .scramSHA256].filter(offered.contains)
-        let usable = scram.isEmpty ? offered.filter { $0 == .plain } : scram
+        let usable = Self.passwordMechanisms(among: offered)
         guard let user = given.user, let password = given.password, !usable.isEmpty else {
             throw PageFailure(400, "nobody logs in at this broker in that way")
         }
@@ -182,6 +183,16 @@ actor Sessions {
             user.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F })
         else { throw PageFailure(400, "no user has such a name or such a password") }
         return usable.map { (.password(user: user, password: password, mechanism: $0), $0) }
+    }
+
+    /// The fewest mechanisms with which every user can log in; PLAIN takes any stored password.
+    static func passwordMechanisms(among offered: [SaslMechanism]) -> [SaslMechanism] {
+        Array([SaslMechanism.scramSHA512, .scramSHA256, .plain].filter(offered.contains).prefix(2))
+    }
+
+    /// Whether a mechanism can succeed for a user of whom the cluster keeps this.
+    static func fits(_ mechanism: SaslMechanism, _ stored: [ScramCredential]) -> Bool {
+        mechanism == .plain || stored.contains { $0.mechanism == mechanism }
     }
 
     /// Begins a session for a login that a broker has taken; returns its token.

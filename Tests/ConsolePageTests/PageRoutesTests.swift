@@ -146,6 +146,22 @@ import Testing
         #expect(try await ask("/api/v1/\(target)").status == 400)
     }
 
+    @Test func `a password for only one kind of SCRAM finds its way`() {
+        let bytes = SecretBytes([1])
+        let stored = ScramCredential(
+            mechanism: .scramSHA256,
+            iterations: 4_096,
+            salt: bytes,
+            storedKey: bytes,
+            serverKey: bytes
+        )
+        func fitting(_ offered: SaslMechanism...) -> [SaslMechanism] {
+            Sessions.passwordMechanisms(among: offered).filter { Sessions.fits($0, [stored]) }
+        }
+        #expect(fitting(.plain, .scramSHA512) == [.plain])
+        #expect(fitting(.plain, .scramSHA256, .scramSHA512) == [.scramSHA256])
+    }
+
     @Test func `guesses are limited for each address, and a right one does not clear them`() throws
     {
         var attempts = LoginAttempts()
