@@ -150,7 +150,11 @@ actor Sessions {
         // The broker audits each refusal, so the ways that cannot succeed come last.
         let likely = logins.filter { Self.fits($0.1, before) }
         for (login, _) in likely + logins.filter({ !Self.fits($0.1, before) }) {
-            let link = try makeLink(login)
+            let link: ClusterLink
+            do { link = try makeLink(login) } catch {
+                attempts.forgive(address)
+                throw error
+            }
             do {
                 _ = try await link.client.describe(topics: [])
             } catch {

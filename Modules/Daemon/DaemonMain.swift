@@ -99,7 +99,8 @@ public enum DaemonMain {
     /// Says whether the daemon would accept a file, and what is wrong with it if not.
     ///
     /// It is stricter than a start, which goes on with a ``NetworkRisk``, with another daemon's
-    /// certificate, and without the entries of `console.networks` that are no networks.
+    /// certificate, without `console.ca`, and without the entries of `console.networks` that are
+    /// no networks.
     private static func checkConfig<RoleSettings: DaemonSettings>(
         _: RoleSettings.Type,
         _ path: String

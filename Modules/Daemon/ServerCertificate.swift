@@ -1,3 +1,4 @@
+import Model
 public import Security
 public import Settings
 import Systemd
@@ -41,6 +42,15 @@ extension DaemonSettings {
         let networks = (self as? BrokerSettings)?.console.networks ?? []
         do throws(SecurityError) { _ = try IPAllowList(texts: networks) } catch {
             throw DaemonFailure(status: .config, reason: "console.networks: \(error)")
+        }
+        if let broker = self as? BrokerSettings, broker.console.isEnabled,
+            let listener = broker.consoleListener, listener.tls != .off,
+            let file = broker.console.authorities,
+            hasCredentials || !SettingsPath.isCredential(file)
+        {
+            do throws(TLSError) { _ = try TLSTrust(authorities: SettingsPath.file(file)) } catch {
+                throw DaemonFailure(status: .config, reason: "console.ca: \(error)")
+            }
         }
     }
 

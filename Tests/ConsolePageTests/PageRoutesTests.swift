@@ -162,6 +162,19 @@ import Testing
         #expect(fitting(.plain, .scramSHA256, .scramSHA512) == [.scramSHA256])
     }
 
+    @Test mutating func `unreadable authorities count as no wrong guess`() async throws {
+        let failure = PageFailure(503, "console.ca")
+        options.listener?.mechanisms = [.plain]
+        options.listener?.tls = { throw failure }
+        let sessions = Sessions(options)
+        let address = try #require(IPAddressBits("127.0.0.1"))
+        for _ in 0...LoginAttempts.countMax {
+            await #expect(throws: failure) {
+                try await sessions.logIn(.init(user: "bob", password: "right"), from: address)
+            }
+        }
+    }
+
     @Test func `guesses are limited for each address, and a right one does not clear them`() throws
     {
         var attempts = LoginAttempts()

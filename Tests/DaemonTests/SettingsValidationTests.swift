@@ -12,4 +12,17 @@ import Testing
         let settings = try ControllerSettings.parse(sound + mistake)
         #expect(throws: DaemonFailure.self) { try settings.validate() }
     }
+
+    @Test func `authorities that the console cannot read are refused`() throws {
+        let sound = """
+            broker_id: 1
+            controllers: ["1@127.0.0.1:9190"]
+            client_listeners: {login: {address: "127.0.0.1:9093", tls: on, sasl: [PLAIN]}}
+            tls: {key: "credential:server.key"}
+
+            """
+        try BrokerSettings.parse(sound).validate()
+        let settings = try BrokerSettings.parse(sound + "console: {ca: /nonexistent}")
+        #expect(throws: DaemonFailure.self) { try settings.validate() }
+    }
 }
