@@ -44,7 +44,9 @@ export class MessagesView extends View {
     // Only reading a message again tells how its transaction has ended.
     const hasOpen = this.#isNewest && old?.messages.some((one) => one.transaction === "open");
     const readsAgain = (isPartial || hasOpen) && this.#isLive && !this.parameters.search;
-    if (!old || old.isOutdated || readsAgain) {
+    // Older pages have pushed the newest messages out: new ones would stand above a hole.
+    const hasHole = old?.isCut && this.#isNewest && this.#isLive;
+    if (!old || old.isOutdated || readsAgain || hasHole) {
       const from = { offset: { offset: at ?? 0 }, time: { time: Date.parse(at) || 0 } }[start];
       return this.#ask(from);
     }
@@ -83,6 +85,7 @@ export class MessagesView extends View {
         gaps: joined(old.partitions_silent ? old.gaps : lasting(old.gaps), page.gaps),
         records_read: old.records_read + page.records_read,
         messages: [...old.messages, ...page.messages].slice(-ROWS_MAX),
+        isCut: old.isCut || old.messages.length + page.messages.length > ROWS_MAX,
       };
     } catch (error) {
       this.error = error;
