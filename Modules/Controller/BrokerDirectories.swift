@@ -30,6 +30,41 @@ struct AwaitedDirectories: Equatable {
     }
 }
 
+// A replica in a missing directory is replaced and then forgotten. If its topic is deleted before
+// the directory is back, only the tombstone of its successor proves that its data may be deleted.
+extension ClusterMetadata {
+    /// Whether the tombstone of a replica has to stay even after its data are deleted, because its
+    /// broker may still have an earlier replica of the group.
+    ///
+    /// - Parameter report: what that broker runs, if it has told.
+    func keepsTombstone(of replica: ReplicaReference, _ report: HostedReport?) -> Bool {
+        guard mayBeSuccessor(replica.node, in: replica.group) else { return false }
+        guard broker(replica.node.broker)?.missingDirectories == nil, let hosted = report?.hosted
+        else { return true }
+        let first = hosted.firstPosition { $0.group >= replica.group }
+        return first < hosted.count && hosted[first] < replica
+    }
+
+    /// Whether a tombstone stays until this broker has listed its replicas.
+    func awaitsList(of broker: BrokerID) -> Bool {
+        tombstones.contains { tombstone in
+            tombstone.unconfirmed.contains {
+                $0.broker == broker && mayBeSuccessor($0, in: tombstone.group)
+            }
+        }
+    }
+
+    /// Whether a deleted partition's replica may have replaced one in another directory.
+    ///
+    /// A broker that is decommissioned does not wait for that directory.
+    private func mayBeSuccessor(_ node: NodeID, in group: RaftGroupID) -> Bool {
+        guard node.incarnation > 1, partition(group) == nil, !isLeaving(node.broker),
+            let broker = broker(node.broker)
+        else { return false }
+        return broker.moreDirectories != nil || broker.missingDirectories != nil
+    }
+}
+
 extension BrokerRegistration {
     /// What a broker says of itself, as far as all daemons can read it at this feature level.
     init(_ request: RegisterBrokerRequest, of id: BrokerID, featureLevel: Int) {

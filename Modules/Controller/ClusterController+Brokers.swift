@@ -221,6 +221,9 @@ extension ClusterController {
             wantsGroups =
                 leaderState?.tracker.differs(request.digest, of: id, in: metadata) ?? false
             if leaderState?.tracker.lacksSecondList(of: id) == true { wantsGroups = true }
+            if leaderState?.tracker.report(of: id) == nil, metadata.awaitsList(of: id) {
+                wantsGroups = true
+            }
         }
         checkWaiters()
         return BrokerHeartbeatResponse(

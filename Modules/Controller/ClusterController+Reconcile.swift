@@ -188,7 +188,11 @@ extension ClusterController {
             leaderState?.tracker.stopped(replica)
             if !purged.contains(replica) { LogLines.unknownGroupStopped(replica, logger) }
         }
-        let confirmed = outcome.done.filter { purged.contains($0) }
+        let metadata = store.metadata
+        let report = leaderState?.tracker.report(of: BrokerID(target.id))
+        let confirmed = outcome.done.filter {
+            purged.contains($0) && !metadata.keepsTombstone(of: $0, report)
+        }
         let isRecorded: Bool
         if confirmed.isEmpty {
             isRecorded = true

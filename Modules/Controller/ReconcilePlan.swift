@@ -155,17 +155,19 @@ struct ReconcilePlan: Equatable {
     ///
     /// The broker would confirm the deletion, and have the data again when the directory is back.
     /// A broker that is decommissioned does not wait for that: it could never be removed.
+    /// What the broker runs is deleted at once, even if its tombstone has to stay.
     private func mayReturn(
         _ node: NodeID,
         _ group: RaftGroupID,
         _ metadata: ClusterMetadata,
         _ reports: [BrokerID: HostedReport]
     ) -> Bool {
-        guard metadata.broker(node.broker)?.missingDirectories != nil,
-            metadata.partition(group) == nil, !metadata.isLeaving(node.broker)
-        else { return false }
         let reference = ReplicaReference(group: group, node: node)
-        return reports[node.broker]?.hosted.holds(reference) != true
+        let report = reports[node.broker]
+        if report?.hosted.holds(reference) == true { return false }
+        if metadata.keepsTombstone(of: reference, report) { return true }
+        return metadata.broker(node.broker)?.missingDirectories != nil
+            && metadata.partition(group) == nil && !metadata.isLeaving(node.broker)
     }
 
     /// Whether the broker still has another replica of the group.

@@ -159,6 +159,29 @@ import Testing
         #expect(world.brokers[2].kept.isEmpty)
     }
 
+    @Test(arguments: [true, false])
+    func `a replaced copy of a deleted topic is deleted when its disk is back`(
+        isStillThere: Bool
+    ) async throws {
+        let world = try await started()
+        let found = try await loseDirectory(world)
+        try await waitInVain(world)
+        try await world.settle {
+            await world.moveGroups()
+            return world.metadata.reassignmentCount == 0 && !replaced(world).isEmpty
+        }
+        let topic = try #require(world.metadata.topic(try name("b")))
+        _ = try await world.log.propose(.deleteTopic(topic.topicID))
+        try await world.settle { [1, 2, 3].allSatisfy { world.brokers[$0].groups[1002] == nil } }
+        try await waitInVain(world)
+        let successor = NodeID(owner: 2, incarnation: 2)
+        #expect(world.metadata.tombstone(1002)?.unconfirmed == [successor])
+        try await findDirectory(world, isStillThere ? found : [:])
+        try await world.settle { world.metadata.tombstones.isEmpty }
+        #expect(world.brokers[2].groups[1002] == nil)
+        #expect(world.brokers[2].kept.isEmpty)
+    }
+
     @Test func `a broker that is decommissioned does not wait for its dead disk`() async throws {
         let world = try await started()
         let found = try await loseDirectory(world)
