@@ -4,6 +4,7 @@ import Logging
 import Metadata
 import Model
 import NIOCore
+import Raft
 import RaftHost
 import RaftLog
 
@@ -35,19 +36,28 @@ extension Shard {
 
     /// Which of two replicas of a group is to run.
     ///
-    /// A sound replica is better than a damaged one, and one that the metadata know is better than
-    /// one they do not. If they know both, the later one was to replace the earlier one, which has
-    /// more entries. If they know neither, the later one has replaced the earlier one.
+    /// A sound replica is better than a damaged one, and one that was removed is worse than any
+    /// other. If the metadata know both, the later one was to replace the earlier one, which has
+    /// more entries.
+    ///
+    /// The metadata lie in the first directory. If that has been away or is another one now, they
+    /// are old or absent, and the logs decide: the later replica has replaced the earlier one,
+    /// unless only the earlier one has a vote.
     private func isBetter(_ one: GroupLog, than other: GroupLog) -> Bool {
         if one.isSuspect != other.isSuspect { return other.isSuspect }
-        let info = info(of: one.identity.group)
-        let known = (info?.replica(one.identity.node), info?.replica(other.identity.node))
-        switch known {
-        case (let one?, let other?) where one.joins != other.joins: return other.joins
-        case (_?, nil): return true
-        case (nil, _?): return false
-        default: return one.identity.node > other.identity.node
+        let nodes = (one: one.identity.node, other: other.identity.node)
+        if let info = info(of: one.identity.group) {
+            let isOtherRemoved = info.wasRemoved(nodes.other)
+            if info.wasRemoved(nodes.one) != isOtherRemoved { return isOtherRemoved }
+            if let one = info.replica(nodes.one), let other = info.replica(nodes.other),
+                one.joins != other.joins
+            {
+                return other.joins
+            }
         }
+        let hasVote = one.confState.voters.contains(nodes.one)
+        if hasVote != other.confState.voters.contains(nodes.other) { return hasVote }
+        return nodes.one > nodes.other
     }
 
     /// Stops replicas that were given up for lost and have come back, until they are deleted.

@@ -1,6 +1,7 @@
 import Disk
 import InterBroker
 import InterBrokerProtocol
+import Metadata
 import Model
 import RaftHost
 import RaftLog
@@ -21,7 +22,8 @@ import Testing
     private func start(
         _ incarnation: UInt32,
         on broker: ManualBroker,
-        in directory: LogDirectory? = nil
+        in directory: LogDirectory? = nil,
+        joins: Bool = false
     ) throws {
         let directory = try #require(directory ?? broker.broker.manager.directories.last)
         let request = StartPartitionRaftGroupRequest(
@@ -30,7 +32,7 @@ import Testing
             topicName: "orders",
             partitionID: 0,
             nodeMembers: ["\(node(incarnation))": "127.0.0.1:9192"],
-            join: false,
+            join: joins,
             directoryID: directory.directoryID
         )
         var answer: Result<String, Refusal>?
@@ -96,6 +98,25 @@ import Testing
         #expect(shard.table.count == 1)
         #expect(try purge(3, on: after) == "")
         #expect(shard.manager.directories.allSatisfy { !$0.holds(1001) })
+        after.close()
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func `if the metadata are old or absent, the later replica runs once it has a vote`(
+        hasOldMetadata: Bool,
+        isFilled: Bool
+    ) throws {
+        let (first, second) = (MemoryFiles(), MemoryFiles())
+        let before = try ManualBroker(on: [first])
+        if hasOldMetadata { before.createTopic("orders") } else { try start(1, on: before) }
+        let old = hasOldMetadata ? before.controller.cluster : nil
+        before.close()
+        let without = try ManualBroker(on: [second])
+        try start(3, on: without, joins: !isFilled)
+        without.close()
+
+        let after = try ManualBroker(on: [first, second], cluster: old)
+        #expect(after.broker.manager.replica(1001)?.nodeID == node(isFilled ? 3 : 1))
         after.close()
     }
 
