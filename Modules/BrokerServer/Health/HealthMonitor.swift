@@ -126,6 +126,7 @@ final class HealthMonitor {
         for partition in shard.table.all {
             if let replica = partition.replica { health.add(judge(partition, replica)) }
         }
+        for _ in 0..<awaitingDirectories() { health.add(ClusterHealth.Partition(hasLeader: false)) }
         condition = ShardCondition(
             health: health,
             leaders: shard.manager.leaderCount,
@@ -134,6 +135,20 @@ final class HealthMonitor {
         )
         join()
         return self.health
+    }
+
+    /// How many partitions can have no leader, and have their copy here in a missing directory.
+    ///
+    /// No shard runs them, so the first one counts them all.
+    private func awaitingDirectories() -> Int {
+        let cluster = metadata.cluster
+        guard shard.others.number == 0, !shard.options.missingDirectories.isEmpty,
+            let broker = cluster.broker(shard.options.brokerID), broker.isOnline
+        else { return 0 }
+        return cluster.partitions(on: broker.id).count { partition in
+            partition.info.replicas(on: broker.id).allSatisfy { broker.misses($0.directoryID) }
+                && !partition.info.canHaveLeader { cluster.isAt($0) }
+        }
     }
 
     private func judge(_ partition: Partition, _ replica: Replica) -> ClusterHealth.Partition {
