@@ -97,11 +97,9 @@ private struct WantedPartitions {
             // Without a name the topic is unknown here, and there is nothing to protect.
             let name = hosted?.name ?? topic.name
             let mayRead = name.isEmpty || request.allows(.read, .topic(name))
+            // Also for a hidden topic: a consumer that hears of an unknown id gives its partitions
+            // up, and looks for the topic again only minutes later.
             refusal = mayRead ? nil : .topicAuthorizationFailed
-            // A topic that the client may not see gets the same error as one that does not exist.
-            if !mayRead, topic.id != .zero, !request.access.sees(.topic(name)) {
-                refusal = broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower
-            }
         }
         var item = FetchItem(topic, wanted)
         if let refusal {

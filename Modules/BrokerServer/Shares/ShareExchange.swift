@@ -68,9 +68,7 @@ final class ShareExchange {
             broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower
         guard let topic = broker.metadata.topic(TopicID(id)) else { return .failure(absent) }
         guard request.allows(.read, .topic(topic.name.text)) else {
-            // The id of a hidden topic is like one that no topic has.
-            let isVisible = request.access.sees(.topic(topic.name.text))
-            return .failure(isVisible ? .topicAuthorizationFailed : absent)
+            return .failure(.topicAuthorizationFailed)
         }
         return topic.name.isInternal ? .failure(.invalidTopicException) : .success(topic)
     }

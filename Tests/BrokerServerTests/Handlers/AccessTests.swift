@@ -164,7 +164,7 @@ import Testing
         try await broker.stop()
     }
 
-    @Test func `the id of a hidden topic is refused like one that no topic has`() async throws {
+    @Test func `a hidden id is denied to a fetch, and unknown to a deletion`() async throws {
         let broker = try await Self.start()
         try await broker.createTopic("theirs")
         let client = try await broker.client()
@@ -180,7 +180,7 @@ import Testing
                 + deleted.responses.map(\.errorCode)
         }
         #expect(try await errors(UniqueID(high: 9, low: 9)) == [100, 100])
-        #expect(try await errors(id) == [100, 100])
+        #expect(try await errors(id) == [29, 100])
         try await Self.set(broker, Self.allow(.describe, .topic("theirs")))
         #expect(try await errors(id) == [29, 29])
         try await broker.stop()
