@@ -51,6 +51,9 @@ import Testing
         while try await !commit(2, client, group: long) {
             try await Task.sleep(for: .milliseconds(5))
         }
+        while try await !commit(-1, client, group: "unset") {
+            try await Task.sleep(for: .milliseconds(5))
+        }
         // Both shards say what they know, and any of them shows all of it.
         try await broker.reference.all { $0.shard.noteTopics() }
         let text = try await broker.reference.run { $0.metrics.registry.prometheusText() }
@@ -60,6 +63,7 @@ import Testing
         let committed = #"martlet_group_committed_offset{group="g",topic="t",partition="1"} 2"#
         #expect(lines.contains { $0 == committed })
         #expect(!text.contains("longlong"), "a name must not make the page long")
+        #expect(!text.contains(#"group="unset""#), "the whole partition would count as its lag")
         let bytes = Int(testBatch(["a"]).readableBytes + testBatch(["a", "b", "c"]).readableBytes)
         #expect(lines.contains { $0 == "martlet_log_bytes{topic=\"t\"} \(bytes)" })
         await client.close()

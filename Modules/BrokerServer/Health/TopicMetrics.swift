@@ -110,7 +110,8 @@ extension ConsumerGroupCoordinator {
             guard case .active = part.phase else { continue }
             for (id, group) in part.store.groups where id.utf8.count <= TopicMetrics.groupBytesMax {
                 for (topic, partitions) in group.offsets {
-                    for (partition, committed) in partitions {
+                    // Clients take a negative offset to mean that there is none.
+                    for (partition, committed) in partitions where committed.offset >= 0 {
                         guard found.count < max else { return found }
                         found.append((id, topic, partition, committed.offset))
                     }
