@@ -48,9 +48,10 @@ extension Shard {
                 for (topic, partitions) in group.offsets where partitions.count <= room {
                     room -= partitions.count
                     var offsets = OffsetNotes()
-                    for (number, committed) in partitions {
-                        offsets.add(committed.offset, of: number)
-                    }
+                    // Clients take a negative offset to mean that there is none.
+                    let known = partitions.filter { $0.value.offset >= 0 }
+                    guard !known.isEmpty else { continue }
+                    for (number, committed) in known { offsets.add(committed.offset, of: number) }
                     found[ActivityNotes.Reader(group: id, topic: topic)] = offsets
                 }
             }
