@@ -64,10 +64,11 @@ extension ClassicGroup {
     /// Whether there is room for the client: by count, and by bytes.
     private func accepts(_ request: JoinRequest) -> Bool {
         let known = sender(of: request)
-        var count = members.count
-        if known == nil { count += 1 }
-        guard count <= settings.membersMax else { return false }
-        if request.memberID.isEmpty, pending.count >= settings.membersMax { return false }
+        // Members keep their places, also if the limit was lowered after they had joined.
+        if known == nil {
+            guard members.count < settings.membersMax else { return false }
+            if request.memberID.isEmpty, pending.count >= settings.membersMax { return false }
+        }
         var bytes = request.clientID.utf8.count + request.protocolType.utf8.count
         bytes += MemberProtocol.largest(of: request.protocols)
         for member in members.indices where member != known {

@@ -71,6 +71,19 @@ struct ClassicGroupRefusalTests {
         #expect(driver.group.generation == 2)
     }
 
+    @Test func `a group keeps its members when the limit is lowered`() {
+        var (driver, leader, follower) = ClassicGroupDriver.twoStable()
+        var settings = ConsumerGroupSettings.quick
+        settings.membersMax = 1
+        let stored = driver.group.image
+        driver.group = ClassicGroup(id: "g", image: stored, settings: settings, now: driver.now)
+        let first = driver.join(driver.request(leader))
+        driver.join(driver.request(follower))
+        #expect(driver.joins[first]?.members.count == 2)
+        let newcomer = driver.join(driver.request())
+        #expect(driver.joins[newcomer]?.error == .groupMaxSizeReached)
+    }
+
     @Test func `a group's bytes are bounded`() {
         var settings = ConsumerGroupSettings.quick
         settings.groupBytesMax = 1_000
