@@ -12,6 +12,9 @@ extension ClassicGroup {
             refuse(request, ticket, error)
             if error == .groupMaxSizeReached {
                 actions.append(.noteTooLarge(members: members.count))
+                // A rebalance waits for all that were given an id, and this one cannot come.
+                pending.removeAll { $0.id.hasBytes(of: request.memberID) }
+                completeJoinIfAllHere(now)
             }
             // Only the protocol in use is known of members that were loaded from the log. In a
             // rebalance they name all of theirs, so this client's next try can be judged.

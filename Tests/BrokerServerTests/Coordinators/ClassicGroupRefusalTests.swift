@@ -84,6 +84,23 @@ struct ClassicGroupRefusalTests {
         #expect(driver.joins[newcomer]?.error == .groupMaxSizeReached)
     }
 
+    @Test(arguments: [false, true])
+    func `a rebalance does not wait for a client that has found no room`(isLast: Bool) {
+        var settings = ConsumerGroupSettings.quick
+        settings.membersMax = 2
+        var driver = ClassicGroupDriver(settings)
+        let first = driver.joinNew()
+        driver.sync(first.id, [first.id: "all"])
+        let asked = driver.join(driver.request())
+        let id = driver.joins[asked]?.memberID ?? ""
+        let second = driver.joinNew()
+        if isLast { driver.join(driver.request(first.id)) }
+        let refused = driver.join(driver.request(id))
+        #expect(driver.joins[refused]?.error == .groupMaxSizeReached)
+        if !isLast { driver.join(driver.request(first.id)) }
+        #expect(driver.joins[second.ticket]?.generation == 2)
+    }
+
     @Test func `a group's bytes are bounded`() {
         var settings = ConsumerGroupSettings.quick
         settings.groupBytesMax = 1_000
