@@ -16,14 +16,13 @@ enum CreatePartitionsHandler {
         let body = try CreatePartitionsRequest(reading: &reader, version: request.version)
         let counts = Dictionary(body.topics.map { ($0.name, 1) }, uniquingKeysWith: +)
         var refused: [String: NamedResult] = [:]
+        func refuse(_ topic: Topic, _ error: KafkaError, _ text: String) {
+            let name = topic.name
+            refused[name] = NamedResult(name: name, errorCode: error.rawValue, message: text)
+        }
         var topics = body.topics.filter { topic in
             guard request.allows(.alter, .topic(topic.name)) else {
-                let error = KafkaError.topicAuthorizationFailed.rawValue
-                refused[topic.name] = NamedResult(
-                    name: topic.name,
-                    errorCode: error,
-                    message: AccessDenial.message
-                )
+                refuse(topic, .topicAuthorizationFailed, AccessDenial.message)
                 return false
             }
             return counts[topic.name] == 1
@@ -32,11 +31,7 @@ enum CreatePartitionsHandler {
         if !body.validateOnly {
             charges = request.allowedMutations(topics) { cost(of: $0, broker) }
             for topic in topics[charges.count...] {
-                refused[topic.name] = NamedResult(
-                    name: topic.name,
-                    errorCode: KafkaError.throttlingQuotaExceeded.rawValue,
-                    message: KafkaRequest.mutationRefusal
-                )
+                refuse(topic, .throttlingQuotaExceeded, KafkaRequest.mutationRefusal)
             }
             topics.removeSubrange(charges.count...)
         }
@@ -56,8 +51,7 @@ enum CreatePartitionsHandler {
             outcomes: \.topics,
             of: request,
             waiting: timeout
-        ) {
-            [refused, topics] result in
+        ) { [refused, topics] result in
             switch result {
             case .failure(let refusal):
                 let code = refusal.clientError.rawValue
