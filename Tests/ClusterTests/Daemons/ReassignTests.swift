@@ -162,8 +162,10 @@ extension ClusterTests {
                     try await cluster.startAll()
                     let pause = try await load.untilWritten(after: time)
                     try await cluster.untilNothingMoves()
-                    let now = try await cluster.partitionsInSync("orders")[cycle % 3]
-                    #expect(now.replicas.map(\.id).sorted() == target.sorted())
+                    try await eventually("the brokers know that the copies are on \(target)") {
+                        let now = try await cluster.partitionsInSync("orders")[cycle % 3]
+                        return now.replicas.map(\.id).sorted() == target.sorted()
+                    }
                     print("moved to \(target), killed \(victim), writes waited \(pause) ms")
                 }
                 print(try await load.endAndCheck(), terminator: "")
