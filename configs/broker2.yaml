@@ -279,6 +279,7 @@ group_min_session_timeout_ms: 6000
 group_max_session_timeout_ms: 1800000
 
 # The most members of one group. What is noted of all of them together must fit into 1 MB, too.
+# After it is lowered, a larger group keeps its members and takes no new ones.
 # unit: members | default: 10000 | 1 to 10000
 group_max_size: 10000
 
