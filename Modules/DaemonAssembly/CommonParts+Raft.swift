@@ -90,6 +90,7 @@ extension CommonParts {
         options.walFilesMax = settings.log.walFiles
         options.tailCacheBytes = settings.log.tailCacheBytes
         options.segmentBytesMax = settings.log.segmentBytes
+        options.follow(diskLowPercent: settings.log.diskLowPercent)
         options.onSlowSync = { [logger] longest, count in
             let path = first == nil ? nil : disk.path
             StorageLogLines.slowSync(longest, count: count, in: path, logger)

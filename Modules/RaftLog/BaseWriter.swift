@@ -21,6 +21,7 @@ final class BaseWriter {
     private let files: any FileStore
     private let segmentBytesMax: UInt64
     private let stepBytesMax: UInt64
+    private let percentFreeMin: Double
     private let context: SegmentContext
     let directory: String
     private let start: LogPoint
@@ -51,6 +52,7 @@ final class BaseWriter {
         files = writer.files
         segmentBytesMax = UInt64(writer.options.segmentBytesMax)
         stepBytesMax = UInt64(writer.options.segmentStepBytesMax)
+        percentFreeMin = writer.options.cleanedPercentFreeMin
         directory = LogBase.directory(index, in: group, ending)
         start = LogBase.origin(identity, firstOffset)
         end = start
@@ -109,17 +111,13 @@ final class BaseWriter {
         batchBytes += UInt64(batch.count)
     }
 
-    /// Below this free share of the disk, in percent, nothing is written: the rest is for what
-    /// cannot wait.
-    static let percentFreeMin = 5.0
-
     /// Writes what was taken.
     func flush() throws(DiskError) {
         guard let first = run.first?.row.index else { return }
         if let room = try? files.room(of: group) {
-            guard room.percentFree >= Self.percentFreeMin else { throw .outOfRoom(directory) }
+            guard room.percentFree >= percentFreeMin else { throw .outOfRoom(directory) }
             // Files reserve space ahead. On a small disk, one such step could take all the rest.
-            let kept = UInt64(Double(room.bytesTotal) * Self.percentFreeMin / 100)
+            let kept = UInt64(Double(room.bytesTotal) * percentFreeMin / 100)
             let spare = room.bytesFree - min(kept, room.bytesFree)
             if room.bytesTotal > 0 { context.stepBytesMax = min(stepBytesMax, spare / 4) }
         }

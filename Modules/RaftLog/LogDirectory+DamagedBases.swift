@@ -53,7 +53,7 @@ extension LogDirectory {
     /// Whether another base of the same size can be written beside one.
     private func hasRoom(for base: LogBase?, _ store: GroupStore) -> Bool {
         guard let base, let room = try? writer.files.room(of: store.directory) else { return true }
-        let kept = Double(room.bytesTotal) * BaseWriter.percentFreeMin / 100
+        let kept = Double(room.bytesTotal) * writer.options.cleanedPercentFreeMin / 100
         return Double(room.bytesFree) >= kept + Double(base.bytes)
     }
 

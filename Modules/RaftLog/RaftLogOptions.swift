@@ -49,6 +49,10 @@ public struct RaftLogOptions: Sendable {
     ///
     /// Fewer syncs take some milliseconds, and each holds up the write-ahead log for less.
     public var wholeSyncFilesMin = 64
+    /// Below this free share of the disk no cleaned records are written, in percent; default 5.
+    ///
+    /// The rest is for what cannot wait.
+    public private(set) var cleanedPercentFreeMin = 5.0
     /// Payloads up to this size are copied into the frame instead of being a part of their own.
     public var copiedPayloadBytesMax = 1024
     /// Called on the writer's thread when syncs took a second or more: the longest, and how many
@@ -67,6 +71,13 @@ public struct RaftLogOptions: Sendable {
         options.walFilesMax = 2
         options.segmentBacklogBytesMax = 4 << 20
         return options
+    }
+
+    /// Lets cleaned records be written as long as the daemon does not warn of its disk.
+    ///
+    /// The last percent stays free in any case.
+    public mutating func follow(diskLowPercent: Int) {
+        cleanedPercentFreeMin = min(cleanedPercentFreeMin, Double(max(diskLowPercent, 1)))
     }
 
     /// From so many bytes on what is durable is written to segments.

@@ -47,6 +47,23 @@ import Testing
         }
     }
 
+    @Test(arguments: [0, 2, 5, 20])
+    func `a disk of which nobody is warned has room for a cleaning`(lowPercent: Int) throws {
+        var options = Harness.options
+        options.follow(diskLowPercent: lowPercent)
+        let harness = try Harness(options: options)
+        let log = try harness.create(1001, isAlone: true)
+        try harness.fillKeyed(segments: 3, log)
+        try harness.files.open("\(Harness.root)/other", .create).writeZeros(from: 0, to: 8 << 20)
+        harness.files.setCapacity(harness.files.usedBytes * 100 / 96)
+        let done = Box<Result<CleaningReport?, RaftLogError>>()
+        harness.directory.clean(1001, upTo: log.lastIndex, by: Dense()) { done.set($0) }
+        harness.run()
+        let result = try #require(done.value)
+        let isCleaned = (try? result.get()) != nil
+        #expect(isCleaned == (lowPercent < 4))
+    }
+
     @Test func `no slice reserves the room that is kept for others`() throws {
         let harness = try CleaningTests.fill()
         let log = try #require(harness.groups[1001])
@@ -56,7 +73,7 @@ import Testing
         harness.directory.clean(1001, upTo: log.lastIndex, by: Dense()) { done.set($0) }
         while harness.writer.runOne() || harness.reader.runOne() {
             let room = try harness.files.room(of: Harness.root)
-            #expect(room.percentFree >= BaseWriter.percentFreeMin)
+            #expect(room.percentFree >= harness.options.cleanedPercentFreeMin)
         }
         harness.run()
         #expect(try done.value?.get() != nil)
