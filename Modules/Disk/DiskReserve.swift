@@ -89,5 +89,10 @@ public final class DiskReserve: Sendable {
         }
     }
 
+    /// Frees what the file holds beyond the size that is asked for now, however full the disk is.
+    public func dropSurplus() {
+        turn.withLock { _ in if size() > bytesMax { cut(to: bytesMax) } }
+    }
+
     private func cut(to size: UInt64) { try? files.open(path, .write).truncate(to: size) }
 }

@@ -81,6 +81,8 @@ extension RaftManager {
             preconditionFailure("the disk of another manager's directory")
         }
         storage.disk.limits = limits
+        // An operator may have lowered the setting to get room.
+        reserve.dropSurplus()
         take(DiskLook(storage.log, reserve), of: storage)
         let (log, number, common) = (storage.log, storage.number, shard.common)
         if number == 0 { common.addDiskWatcher(self) }

@@ -268,6 +268,19 @@ import Testing
         }
     }
 
+    @Test func `a reserve that is set smaller gives its room to a full disk`() throws {
+        let cluster = HostCluster(hosts: 1)
+        let host = cluster.hosts[0]
+        try cluster.start(host)
+        let former = DiskReserve(in: "/data", bytes: 2 << 20, host.files)
+        former.refill(keeping: 0)
+        try #require(former.bytes == 2 << 20)
+        fill(host)
+        let reserve = DiskReserve(in: "/data", bytes: 4 << 10, host.files)
+        host.manager?.watchDisk(DiskLimits(), reserve: reserve, on: host.reader)
+        #expect(reserve.bytes == 4 << 10)
+    }
+
     @Test func `a daemon without clients does not say that it refuses their records`() throws {
         let cluster = HostCluster(hosts: 1)
         let host = cluster.hosts[0]
