@@ -350,6 +350,7 @@ login_lifetime_minutes: 0
 stop_wait_ms: 60000
 
 # Size of one file of the write-ahead log. The files are zeroed once and used again and again.
+# Files that exist do not shrink when it is lowered.
 # unit: bytes, KiB, MiB, GiB | default: 64MiB | 1MiB to 1GiB
 wal_file_bytes: 64MiB
 
