@@ -114,6 +114,9 @@ struct Repairs {
         }
     }
 
+    /// Whether no further damaged entry can be noted.
+    var isFull: Bool { entries.count + told.count >= Self.entriesMax }
+
     /// Whether damage that begins with this entry is to be repaired.
     func has(_ index: LogIndex) -> Bool { entries.contains { $0.damage.index == index } }
 
@@ -193,10 +196,11 @@ extension Replica {
 
     /// Notes an entry that cannot be read: others are asked for it, if there are any.
     func noteDamage(_ damage: DamagedEntry) {
+        // What the log has left behind must not take the places of new damage.
+        if repairs.isFull { repairs.told = repairs.told.filter { $1.last >= log.firstIndex } }
         // It is news if an entry that the disk has refused turns out to be wrong.
         let isTold = repairs.told[damage.index].map { damage.mayBeWhole || !$0.mayBeWhole } ?? false
-        guard damage.last >= log.firstIndex, !repairs.has(damage.index), !isTold,
-            repairs.entries.count + repairs.told.count < Repairs.entriesMax
+        guard damage.last >= log.firstIndex, !repairs.has(damage.index), !isTold, !repairs.isFull
         else { return }
         if manager.damageLines.names(damagedEntryOf: id) {
             LogLines.entryDamaged(self, damage, manager.logger)

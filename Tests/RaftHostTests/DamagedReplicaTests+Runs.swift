@@ -205,4 +205,28 @@ extension DamagedReplicaTests {
             #expect(machine.restored > 10)
         }
     }
+
+    @Test func `an only copy notices new damage after very much was deleted`() throws {
+        let cluster = HostCluster(hosts: 1)
+        cluster.keepsRecords = true
+        cluster.configure = { _, log in log.segmentBytesMax = 4 << 20 }
+        try cluster.startGroup()
+        let host = try #require(cluster.waitForLeader())
+        let count = Repairs.entriesMax
+        for _ in 0...count / 32 { try produce(32, cluster, host) }
+        try killAll(cluster)
+        try cluster.start(host)
+        try #require(cluster.waitForLeader() != nil)
+        try damage(host, ".log", at: 0, count: .max)
+        let replica = try #require(cluster.replica(host))
+        for offset in 0..<count { _ = canRead(offset, cluster, host) }
+        try #require(replica.repairs.told.count == count)
+        let machine = try #require(host.machines[1001])
+        machine.hasBlankState = true
+        machine.firstOffset = Offset(Int64(count))
+        replica.forgetRecords()
+        try #require(cluster.run { !replica.lacksEntries })
+        #expect(!canRead(count + 1, cluster, host))
+        #expect(replica.lacksEntries)
+    }
 }
