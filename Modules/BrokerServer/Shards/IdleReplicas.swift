@@ -38,7 +38,7 @@ extension Shard {
     ///
     /// A sound replica is better than a damaged one, and one that was removed is worse than any
     /// other. If the metadata know both, the later one was to replace the earlier one, which has
-    /// more entries.
+    /// more entries. But it may have taken that place before the controllers heard of it.
     ///
     /// The metadata lie in the first directory. If that has been away or is another one now, they
     /// are old or absent, and the logs decide: the later replica has replaced the earlier one,
@@ -49,15 +49,21 @@ extension Shard {
         if let info = info(of: one.identity.group) {
             let isOtherRemoved = info.wasRemoved(nodes.other)
             if info.wasRemoved(nodes.one) != isOtherRemoved { return isOtherRemoved }
-            if let one = info.replica(nodes.one), let other = info.replica(nodes.other),
-                one.joins != other.joins
+            if let joins = info.replica(nodes.one)?.joins,
+                info.replica(nodes.other)?.joins == !joins
             {
-                return other.joins
+                return joins ? hasSucceeded(one, other) : !hasSucceeded(other, one)
             }
         }
         let hasVote = one.confState.voters.contains(nodes.one)
         if hasVote != other.confState.voters.contains(nodes.other) { return hasVote }
         return nodes.one > nodes.other
+    }
+
+    /// Whether a joining replica has got its vote, and the earlier one knows of no later change.
+    private func hasSucceeded(_ joining: GroupLog, _ earlier: GroupLog) -> Bool {
+        joining.confState.voters.contains(joining.identity.node)
+            && joining.confIndex >= earlier.confIndex
     }
 
     /// Stops replicas that were given up for lost and have come back, until they are deleted.

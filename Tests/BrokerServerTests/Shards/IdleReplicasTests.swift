@@ -120,6 +120,27 @@ import Testing
         after.close()
     }
 
+    @Test(arguments: [true, false])
+    func `if the metadata know both, the later replica runs once it has a vote`(
+        isFilled: Bool
+    ) throws {
+        let (first, second) = (MemoryFiles(), MemoryFiles())
+        let before = try ManualBroker(on: [first])
+        before.createTopic("orders")
+        var cluster = before.controller.cluster
+        before.close()
+        let replaced = ReplicaReference(group: 1001, node: node(1))
+        _ = cluster.apply(.replaceReplicas([replaced]), at: cluster.version + 1)
+        try #require(cluster.partition(1001)?.info.replica(node(2))?.joins == true)
+        let without = try ManualBroker(on: [second])
+        try start(2, on: without, joins: !isFilled)
+        without.close()
+
+        let after = try ManualBroker(on: [first, second], cluster: cluster)
+        #expect(after.broker.manager.replica(1001)?.nodeID == node(isFilled ? 2 : 1))
+        after.close()
+    }
+
     @Test func `a replica that was stopped is deleted without the one that runs since`() throws {
         let broker = try ManualBroker(on: [MemoryFiles(), MemoryFiles()])
         let shard = broker.broker.shard
