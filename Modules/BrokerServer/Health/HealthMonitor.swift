@@ -147,7 +147,7 @@ final class HealthMonitor {
         else { return 0 }
         return cluster.partitions(on: broker.id).count { partition in
             partition.info.replicas(on: broker.id).allSatisfy { broker.misses($0.directoryID) }
-                && !partition.info.canHaveLeader { cluster.isAt($0) }
+                && !metadata.canHaveLeader(partition.info)
         }
     }
 
