@@ -170,7 +170,7 @@ struct List: ToolCommand {
 
     func perform() async throws {
         // Kafka's filters cannot ask for all that counts for a prefix.
-        let prefix = on?.pattern == .prefixed ? on?.resource.name : nil
+        let prefix = on?.prefix
         let filter = AccessRuleFilter(
             kind: on?.resource.kind,
             name: prefix == nil ? on?.resource.name : nil,

@@ -54,6 +54,12 @@ struct ResourceArgument: ExpressibleByArgument {
     let resource: AccessResource
     let pattern: AccessRule.Pattern
 
+    /// What all names that it stands for begin with, or nil if it is one name.
+    var prefix: String? {
+        if pattern == .prefixed { return resource.name }
+        return resource.name == AccessRule.wildcard ? "" : nil
+    }
+
     private init(resource: AccessResource, pattern: AccessRule.Pattern) {
         (self.resource, self.pattern) = (resource, pattern)
     }

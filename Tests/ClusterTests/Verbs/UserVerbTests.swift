@@ -252,6 +252,8 @@ extension ClusterTests {
                 let wide = try await cluster.succeed("acl", "list wide --on 'payments-*'")
                 #expect(wide.contains("pay*") && wide.contains("payments-eu"), "\(wide)")
                 #expect(!wide.contains(" pa "), "\(wide)")
+                let every = try await cluster.succeed("acl", "list wide --on '*'")
+                #expect(every.contains("pay*") && every.contains(" pa "), "\(every)")
                 let typo = try await cluster.attempt("acl", "remove other --read a bb")
                 #expect(!typo.isSuccess && typo.errors.contains("read bb"), "\(typo.report)")
                 let removed = try await Self.run(cluster, "acl", "remove", "app", "--all")
