@@ -68,7 +68,10 @@ final class ShareExchange {
             broker.metadata.isConfirmed ? .unknownTopicID : .notLeaderOrFollower
         guard let topic = broker.metadata.topic(TopicID(id)) else { return .failure(absent) }
         guard request.allows(.read, .topic(topic.name.text)) else {
-            return .failure(.topicAuthorizationFailed)
+            // Unlike in a Fetch, a hidden topic's id is unknown. Share consumers queue each denial
+            // for their application, and deliver no record until it has polled them all.
+            let isVisible = request.access.sees(.topic(topic.name.text))
+            return .failure(isVisible ? .topicAuthorizationFailed : absent)
         }
         return topic.name.isInternal ? .failure(.invalidTopicException) : .success(topic)
     }

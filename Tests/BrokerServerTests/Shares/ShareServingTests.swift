@@ -409,6 +409,8 @@ import Testing
         #expect(denied?.errorCode == KafkaError.topicAuthorizationFailed.rawValue)
         #expect(denied?.acquiredRecords.isEmpty == true)
         #expect(try await member.say(.init(0, .accept)) == .topicAuthorizationFailed)
+        try await commit(.changeAccessRules(.init(added: [], removed: [rules[1]])), broker)
+        #expect(try await member.say(.init(0, .accept)) == .unknownTopicID)
         try await broker.stop()
     }
 
