@@ -141,10 +141,9 @@ final class PeerStream {
             )
             return writer.bytes < limit ? nil : .overflow
         case .open(let channel):
-            let limit = transport.options.queueBytesMax(on: key.lane)
-            guard queuedBytes >= limit else { return nil }
+            guard queuedBytes >= transport.options.queueBytesMax else { return nil }
             countChannelBytes(channel)
-            return queuedBytes < limit ? nil : .overflow
+            return queuedBytes < transport.options.queueBytesMax ? nil : .overflow
         case .pausing, .shutDown: return .notConnected
         }
     }
