@@ -46,14 +46,10 @@ import Testing
         var find = FindCoordinatorRequest()
         find.key = "g"
         _ = try await client.call(.findCoordinator, 1, find, FindCoordinatorResponse.self)
-        while try await !commit(2, client) { try await Task.sleep(for: .milliseconds(5)) }
+        try await eventually { try await commit(2, client) }
         let long = String(repeating: "long", count: 1_000)
-        while try await !commit(2, client, group: long) {
-            try await Task.sleep(for: .milliseconds(5))
-        }
-        while try await !commit(-1, client, group: "unset") {
-            try await Task.sleep(for: .milliseconds(5))
-        }
+        try await eventually { try await commit(2, client, group: long) }
+        try await eventually { try await commit(-1, client, group: "unset") }
         // Both shards say what they know, and any of them shows all of it.
         try await broker.reference.all { $0.shard.noteTopics() }
         let text = try await broker.reference.run { $0.metrics.registry.prometheusText() }
