@@ -59,8 +59,7 @@ import Testing
         #expect(try await first.on { $0.transport.takesCatchUp(to: 2) })
         try await eventually("the lane for catching up is full") {
             try await first.on { parts in
-                let payload = try Messages.batchPayload(bytes: 200_000)
-                var message = Messages.append([payload], index: 1)
+                var message = try Self.newAppend()
                 (message.from, message.to) = (from, to)
                 parts.transport.send(1001, message, chain: nil, on: .catchUp)
                 parts.transport.flush()
@@ -93,7 +92,7 @@ import Testing
                 guard parts.transport.queuedBytes(of: 2) < 2 << 20 else {
                     return parts.transport.traffic()[2]?.isBackedUp == false
                 }
-                var message = Messages.append([try Messages.batchPayload(bytes: 200_000)], index: 1)
+                var message = try Self.newAppend()
                 (message.from, message.to) = (from, to)
                 parts.transport.send(1001, message, chain: nil, on: .live)
                 parts.transport.flush()
@@ -115,7 +114,7 @@ import Testing
         let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
         try await eventually("a round of heartbeats has passed") {
             try await first.on { parts in
-                var message = Messages.append([try Messages.batchPayload(bytes: 200_000)], index: 1)
+                var message = try Self.newAppend()
                 (message.from, message.to) = (from, to)
                 parts.transport.send(1001, message, chain: nil, on: .live)
                 parts.transport.send(HeartbeatRound(number: 1, beats: []), to: 2)
@@ -135,6 +134,59 @@ import Testing
         }
         try await first.stop()
         try await server.close()
+    }
+
+    @Test func `entries that still wait are not queued again`() async throws {
+        let (server, _) = try await Self.server(reading: .catchUp)
+        let first = try await Node(1) { $0.silenceMax = .seconds(600) }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        try await eventually("much waits") {
+            try await first.on { parts in
+                var message = try Self.newAppend()
+                (message.from, message.to) = (from, to)
+                parts.transport.send(1001, message, chain: nil, on: .live)
+                parts.transport.flush()
+                return parts.transport.queuedBytes(of: 2) > 5 << 20
+            }
+        }
+        let queued = try await first.on { parts in
+            var probe = try Self.newAppend()
+            (probe.from, probe.to) = (from, to)
+            var later = probe
+            later.term += 1
+            let sent: [(RaftGroupID, Message)] = [
+                (1001, probe), (1001, probe), (1002, probe), (1001, probe), (1001, later),
+            ]
+            return sent.map { group, message in
+                let before = parts.transport.queuedBytes(of: 2)
+                parts.transport.send(group, message, chain: nil, on: .live)
+                return parts.transport.queuedBytes(of: 2) > before
+            }
+        }
+        #expect(queued == [true, false, true, false, true])
+        try await first.stop()
+        try await server.close()
+    }
+
+    @Test func `entries are queued again when they have left, or after a snapshot`() throws {
+        var waiting = WaitingAppends()
+        let probe = try Self.newAppend()
+        waiting.note(probe, of: 1001, end: 100)
+        #expect(waiting.isRepeat(probe, of: 1001) { 99 })
+        #expect(!waiting.isRepeat(probe, of: 1001) { 100 })
+        #expect(!waiting.isRepeat(Messages.append([], index: probe.index), of: 1001) { 0 })
+        waiting.note(Message(type: .snapshot, to: probe.to), of: 1001, end: 200)
+        #expect(!waiting.isRepeat(probe, of: 1001) { 0 })
+    }
+
+    private static let lastIndex = Atomic<UInt64>(0)
+
+    /// An append of 200 kB that repeats no other one.
+    private static func newAppend() throws -> Message {
+        let index = lastIndex.add(1, ordering: .relaxed).newValue
+        return Messages.append([try Messages.batchPayload(bytes: 200_000)], index: LogIndex(index))
     }
 
     /// A peer that counts the bytes of one lane, and reads nothing of the other one.

@@ -42,6 +42,7 @@ final class PeerStream {
     private var snapshots: [RaftGroupID: Message] = [:]
     /// At this size the list is emptied: a stream hears neither of arrivals nor of deleted groups.
     private static let snapshotsMax = 4_096
+    private var waitingAppends = WaitingAppends()
     /// Whether the failure of this time is in the log already.
     private var isFailureLogged = false
 
@@ -104,10 +105,15 @@ final class PeerStream {
     }
 
     func send(_ group: RaftGroupID, _ message: Message, chain: UInt64?) {
+        if waitingAppends.isRepeat(message, of: group, sentBytes: countSentBytes) { return }
         if let loss = admit() { return drop(group, message, loss) }
         guard writer.append(group, message, chain: chain) else {
             LogLines.tooLarge(transport.name(of: key), group, transport.logger)
             return drop(group, message, .tooLarge)
+        }
+        // A short queue costs no look-up.
+        if !waitingAppends.isEmpty || channelBytes >= transport.options.congestionBytes {
+            waitingAppends.note(message, of: group, end: writtenBytes + writer.bytes)
         }
         if message.type == .snapshot {
             if snapshots.count >= Self.snapshotsMax { snapshots = [:] }
@@ -157,6 +163,7 @@ final class PeerStream {
         for part in writer.take() { channel.write(part, promise: nil) }
         channel.flush()
         countChannelBytes(channel)
+        if channelBytes == 0, !waitingAppends.isEmpty { waitingAppends.removeAll() }
         metrics.showQueue(channelBytes, on: key.lane)
     }
 
@@ -283,6 +290,7 @@ extension PeerStream {
         metrics.lose(.notConnected, writer.messages)
         for (group, message) in snapshots { transport.reportLoss(group, of: message) }
         snapshots = [:]
+        waitingAppends.removeAll()
         (channelBytes, congestedUntil) = (0, nil)
         startPause()
     }
