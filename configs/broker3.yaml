@@ -387,8 +387,7 @@ disk_reserve_bytes: 64MiB
 # unit: bytes, KiB, MiB, GiB | default: 64MiB | 1MiB to 16GiB
 catch_up_bytes_per_second: 64MiB
 
-# How much of that may wait for one broker to take it. More does not help over a slow link: moves
-# then take longer, since messages beyond 64MiB are dropped and read again.
+# How much of that may wait for one broker to take it.
 # unit: bytes, KiB, MiB, GiB | default: 16MiB | 1MiB to 1GiB
 catch_up_queue_bytes: 16MiB
 

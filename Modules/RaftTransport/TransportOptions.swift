@@ -1,6 +1,7 @@
 public import CoreMetrics
 public import InterBroker
 public import NIOCore
+import RaftHost
 
 /// The limits of a transport.
 public struct TransportOptions: Sendable {
@@ -31,4 +32,12 @@ public struct TransportOptions: Sendable {
 
     /// The defaults.
     public init() {}
+
+    /// How many bytes may wait on a lane.
+    ///
+    /// Reading must stop well before messages are dropped, or old entries are read again and again.
+    func queueBytesMax(on lane: RaftLane) -> Int {
+        guard lane == .catchUp else { return queueBytesMax }
+        return max(queueBytesMax, catchUpBytesMax + queueBytesMax / 4 * 3)
+    }
 }

@@ -81,6 +81,29 @@ import Testing
         try await server.close()
     }
 
+    @Test func `a long lane for catching up stops reads before it drops anything`() async throws {
+        let (server, _) = try await Self.server(reading: .live)
+        let first = try await Node(1) { options in
+            options.queueBytesMax = 1 << 20
+            options.catchUpBytesMax = 4 << 20
+            options.silenceMax = .seconds(600)
+        }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        try await eventually("the lane takes no more") {
+            try await first.on { parts in
+                var message = try Self.newAppend()
+                (message.from, message.to) = (from, to)
+                parts.transport.send(1001, message, chain: nil, on: .catchUp)
+                parts.transport.flush()
+                return !parts.transport.takesCatchUp(to: 2)
+            }
+        }
+        try await first.stop()
+        try await server.close()
+    }
+
     @Test func `a peer that does not read is no slow network`() async throws {
         let (server, _) = try await Self.server(reading: .catchUp)
         let first = try await Node(1) { $0.silenceMax = .seconds(600) }

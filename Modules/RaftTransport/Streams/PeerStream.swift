@@ -147,9 +147,10 @@ final class PeerStream {
             )
             return writer.bytes < limit ? nil : .overflow
         case .open(let channel):
-            guard queuedBytes >= transport.options.queueBytesMax else { return nil }
+            let limit = transport.options.queueBytesMax(on: key.lane)
+            guard queuedBytes >= limit else { return nil }
             countChannelBytes(channel)
-            return queuedBytes < transport.options.queueBytesMax ? nil : .overflow
+            return queuedBytes < limit ? nil : .overflow
         case .pausing, .shutDown: return .notConnected
         }
     }
