@@ -193,7 +193,7 @@ import Testing
         try await server.close()
     }
 
-    @Test func `entries are queued again when they have left, or after a snapshot`() throws {
+    @Test func `entries are queued again when they have arrived, or after a snapshot`() throws {
         var waiting = WaitingAppends()
         let probe = try Self.newAppend()
         waiting.note(probe, of: 1001, end: 100)

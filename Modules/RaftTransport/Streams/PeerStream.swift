@@ -43,6 +43,8 @@ final class PeerStream {
     /// At this size the list is emptied: a stream hears neither of arrivals nor of deleted groups.
     private static let snapshotsMax = 4_096
     private var waitingAppends = WaitingAppends()
+    /// About so many bytes can wait in the kernels of both ends, with Linux's defaults.
+    private static let kernelBytes = 8 << 20
     /// Whether the failure of this time is in the log already.
     private var isFailureLogged = false
 
@@ -68,6 +70,12 @@ final class PeerStream {
     func countSentBytes() -> Int {
         if case .open(let channel) = state { countChannelBytes(channel) }
         return writtenBytes - channelBytes
+    }
+
+    /// How many bytes have probably reached the peer; all that were written once nothing waits.
+    private func guessArrivedBytes() -> Int {
+        let sent = countSentBytes()
+        return channelBytes > 0 ? sent - Self.kernelBytes : sent
     }
 
     /// Whether much waits for the network, and not for a peer that is too busy to read.
@@ -105,7 +113,7 @@ final class PeerStream {
     }
 
     func send(_ group: RaftGroupID, _ message: Message, chain: UInt64?) {
-        if waitingAppends.isRepeat(message, of: group, sentBytes: countSentBytes) { return }
+        if waitingAppends.isRepeat(message, of: group, arrivedBytes: guessArrivedBytes) { return }
         if let loss = admit() { return drop(group, message, loss) }
         guard writer.append(group, message, chain: chain) else {
             LogLines.tooLarge(transport.name(of: key), group, transport.logger)

@@ -12,7 +12,7 @@ struct WaitingAppends {
         let term: Term
         /// The entry before its first one.
         let index: LogIndex
-        /// How many bytes of the stream have left when it has left.
+        /// How many bytes of the stream have arrived when it has arrived.
         let end: Int
     }
 
@@ -35,12 +35,12 @@ struct WaitingAppends {
     /// Whether a message begins with the same entry as its group's last append, which still waits.
     ///
     /// The answer to that one tells the leader what it wants to know.
-    /// - Parameter sentBytes: how many bytes of the stream have left.
-    func isRepeat(_ message: Message, of group: RaftGroupID, sentBytes: () -> Int) -> Bool {
+    /// - Parameter arrivedBytes: how many bytes of the stream have reached the peer.
+    func isRepeat(_ message: Message, of group: RaftGroupID, arrivedBytes: () -> Int) -> Bool {
         guard message.type == .append, !message.entries.isEmpty, let last = lastOfGroups[group],
             last.index == message.index, last.term == message.term, last.to == message.to
         else { return false }
-        return last.end > sentBytes()
+        return last.end > arrivedBytes()
     }
 
     /// Forgets all; call it when the queue is empty or lost.
