@@ -119,7 +119,7 @@ struct Install: ToolCommand {
                 advice: "On a new machine, first set broker_id and controller_id there to the "
                     + "numbers above, and run this again. Else name the settings' folder with "
                     + "--etc, or add the lines above by hand and restart. Do that also for files "
-                    + "that this tool cannot edit: JSON, indented keys, or Windows line ends."
+                    + "that this tool cannot edit: JSON, or indented keys."
             )
         }
         let names = Self.unitNames(of: daemons)

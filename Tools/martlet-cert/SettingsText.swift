@@ -11,13 +11,18 @@ struct SettingsText {
     }
 
     private var lines: [String]
+    /// That of the first line: a file that was written on Windows keeps its form.
+    private let lineEnd: Character
 
     init(_ text: String) {
-        lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+        let isLineEnd: (Character) -> Bool = { $0 == "\n" || $0 == "\r\n" }
+        lineEnd = text.first(where: isLineEnd) ?? "\n"
+        lines = text.split(omittingEmptySubsequences: false, whereSeparator: isLineEnd)
+            .map(String.init)
         if lines.last == "" { lines.removeLast() }
     }
 
-    var text: String { lines.map { "\($0)\n" }.joined() }
+    var text: String { lines.map { "\($0)\(lineEnd)" }.joined() }
 
     /// The value beside a key at the left edge; nil if there is no such key.
     func value(_ key: String) -> String? { place(of: key).map { Self.value(lines[$0.lowerBound]) } }

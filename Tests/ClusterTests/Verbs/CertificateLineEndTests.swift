@@ -1,0 +1,31 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    @Suite("martlet cert install")
+    struct CertificateLineEndTests {
+        @Test func `settings with the line ends of Windows get their keys`() async throws {
+            let folder = try Places.makeDirectory("cert")
+            defer { Places.remove(folder) }
+            let root = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
+            let shipped = readFile("\(root)/configs/broker1.yaml")
+            try writeFile("\(folder)/brokerd.yaml", shipped.replacing("\n", with: "\r\n"))
+            for arguments in [
+                ["init", "--broker", "1=b1", "--controller", "1=c1", "--out", "store"],
+                ["install", "store/machines/b1", "--etc", folder],
+            ] {
+                let run = try await runCommand(
+                    Places.product("martlet-cert"),
+                    arguments,
+                    in: folder
+                )
+                try #require(run.isSuccess, "\(run.report)")
+            }
+            let after = readFile("\(folder)/brokerd.yaml")
+            // The text is too long for a report.
+            let isOptional = after.contains("\r\n  mode: optional\r\n")
+            let isMixed = after.contains { $0 == "\n" }
+            #expect(isOptional && !isMixed)
+        }
+    }
+}
