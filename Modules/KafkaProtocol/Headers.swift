@@ -25,7 +25,7 @@ public struct RequestHeader: Equatable, Sendable {
         apiKey = try reader.readInteger()
         apiVersion = try reader.readInteger()
         correlationID = try reader.readInteger()
-        clientID = try reader.readNullableString(flexible: false)
+        clientID = try reader.readClientID()
         if let api = ApiKey(rawValue: apiKey), apiVersion >= KafkaVersions.firstFlexible(api),
             KafkaVersions.served(api)?.contains(apiVersion) == true
         {

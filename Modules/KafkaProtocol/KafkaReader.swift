@@ -216,6 +216,25 @@ public struct KafkaReader {
         return text
     }
 
+    /// Reads the client id of a request's header; `other` comes back if it is the same.
+    ///
+    /// Kafka takes any bytes here. If they are no usable text, those beyond ASCII become `?`.
+    /// Unicode's own replacement has three bytes, and an id could outgrow its length of 16 bits.
+    public mutating func readClientID(likely other: String = "") throws(KafkaCodecError) -> String?
+    {
+        let (start, allowance) = (buffer.readerIndex, nonASCIIBytesLeft)
+        do {
+            return try readNullableString(flexible: false, likely: other)
+        } catch {
+            guard error == .badText else { throw error }
+            buffer.moveReaderIndex(to: start)
+            nonASCIIBytesLeft = allowance
+            let length = Int(try readInteger(as: Int16.self))
+            guard let bytes = buffer.readBytes(length: length) else { throw .truncated }
+            return String(decoding: bytes.map { $0 < 0x80 ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
+        }
+    }
+
     /// Reads text.
     @inline(never)
     public mutating func readString(flexible: Bool) throws(KafkaCodecError) -> String {

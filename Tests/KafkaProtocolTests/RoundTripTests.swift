@@ -316,6 +316,13 @@ import Testing
 }
 
 @Suite struct HeaderTests {
+    @Test func `a client id that is not UTF-8 keeps its length`() throws {
+        let start: [UInt8] = [0, 18, 0, 0, 0, 0, 0, 5]
+        var reader = KafkaReader(ByteBuffer(bytes: start + [0, 3, 0x61, 0xfc, 0x62, 9]))
+        #expect(try RequestHeader(reading: &reader).clientID == "a?b")
+        #expect(reader.bytesLeft == 1)
+    }
+
     @Test func `a flexible request's header ends with tags, an ApiVersions answer's never does`()
         throws
     {

@@ -273,8 +273,7 @@ extension KafkaConnection {
             if let reason = login?.refusal(of: api, from: lastActivity, at: .now()) {
                 return close(reason)
             }
-            let clientID =
-                try reader.readNullableString(flexible: false, likely: lastClientID) ?? ""
+            let clientID = try reader.readClientID(likely: lastClientID) ?? ""
             lastClientID = Self.kept(clientID)
             if isKnown, version >= KafkaVersions.firstFlexible(api) {
                 try reader.skipTaggedFields()

@@ -84,6 +84,16 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a client whose id is in Latin-1 is served`() async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        let frame = ByteBuffer(bytes: [0, 0, 0, 11, 0, 18, 0, 0, 0, 0, 0, 42, 0, 1, 0xfc])
+        let bytes = try await client.send(frame).get()
+        let answer = try TestClient.decode(bytes, .apiVersions, 0, ApiVersionsResponse.self)
+        #expect(answer.errorCode == 0)
+        try await broker.stop()
+    }
+
     @Test func `what cannot be understood closes the connection and is logged`() async throws {
         let cases: [(ByteBuffer, String)] = [
             (request(4711, 0), "unknown API key 4711"),
