@@ -3,8 +3,8 @@ public import NIOCore
 
 /// Writes Kafka's types one after the other.
 ///
-/// - Invariant: text beyond 32,767 bytes is cut in versions whose lengths have 16 bits; nothing
-///   else that is written can be too long.
+/// - Invariant: text beyond 32,767 bytes is cut in versions whose lengths have 16 bits, and the
+///   message of an error in all versions; nothing else that is written can be too long.
 public struct KafkaWriter {
     /// What was written.
     public private(set) var buffer: ByteBuffer
@@ -91,10 +91,27 @@ public struct KafkaWriter {
             writeUnsignedVarint(UInt32(clamping: value.utf8.count + 1))
             buffer.writeString(value)
         } else {
-            let bytes = value.utf8.prefix(Int(Int16.max))
-            writeInteger(Int16(bytes.count))
-            buffer.writeBytes(bytes)
+            let text = Self.cut(value)
+            writeInteger(Int16(text.utf8.count))
+            buffer.writeString(text)
         }
+    }
+
+    /// Writes the message of an error, which may repeat a long part of the request.
+    ///
+    /// Java's client refuses a whole answer for one text beyond 32,767 bytes, in any version.
+    @inline(never)
+    public mutating func writeErrorMessage(_ value: String?, flexible: Bool) {
+        writeNullableString(value.map(Self.cut), flexible: flexible)
+    }
+
+    /// As much of a text as a length of 16 bits can count, in whole scalars.
+    private static func cut(_ text: String) -> String {
+        let bytes = text.utf8
+        guard bytes.count > Int16.max else { return text }
+        var end = bytes.index(bytes.startIndex, offsetBy: Int(Int16.max))
+        while UTF8.isContinuation(bytes[end]) { end = bytes.index(before: end) }
+        return String(decoding: bytes[..<end], as: UTF8.self)
     }
 
     /// Writes text that may be null.

@@ -135,6 +135,18 @@ import Testing
         }
     }
 
+    @Test func `a long message of an error is cut between two letters`() throws {
+        var topic = CreateTopicsResponse.CreatableTopicResult()
+        topic.errorMessage = String(repeating: "é", count: 20_000)
+        var response = CreateTopicsResponse()
+        response.topics = [topic]
+        for version in CreateTopicsResponse.versions {
+            var reader = KafkaReader(Self.bytes(response, version))
+            let copy = try CreateTopicsResponse(reading: &reader, version: version)
+            #expect(copy.topics.first?.errorMessage?.utf8.count == 32_766, "version \(version)")
+        }
+    }
+
     @Test func `a tag with its default value is not written`() throws {
         var response = ApiVersionsResponse()
         let plain = Self.bytes(response, 3).readableBytes

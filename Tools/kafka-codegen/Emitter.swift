@@ -306,6 +306,8 @@ struct Emitter {
         _ null: String = ""
     ) -> String {
         switch field.type {
+        case "string" where field.name.lowercased().hasSuffix("errormessage"):
+            "\(name).writeErrorMessage(\(value), flexible: flexible)"
         case "string": "\(name).write\(null)String(\(value), flexible: flexible)"
         case "bytes", "records": "\(name).write\(null)Bytes(\(value), flexible: flexible)"
         case "uuid": "\(name).writeUUID(\(value))"

@@ -104,7 +104,7 @@ public struct AddRaftVoterResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         if flexible { writer.writeUnsignedVarint(0) }
     }
 }

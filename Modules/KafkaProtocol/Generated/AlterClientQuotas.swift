@@ -170,7 +170,7 @@ public struct AlterClientQuotasResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = version >= 1
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeArray(entity, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
             if flexible { writer.writeUnsignedVarint(0) }
         }

@@ -146,7 +146,7 @@ public struct AlterConfigsResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = version >= 2
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeInteger(resourceType)
             writer.writeString(resourceName, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }

@@ -117,7 +117,7 @@ public struct AlterPartitionReassignmentsResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeArray(responses, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }
@@ -174,7 +174,7 @@ public struct AlterPartitionReassignmentsResponse: KafkaMessage {
                 let flexible = true
                 writer.writeInteger(partitionIndex)
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 if flexible { writer.writeUnsignedVarint(0) }
             }
         }

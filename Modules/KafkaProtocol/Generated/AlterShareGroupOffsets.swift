@@ -118,7 +118,7 @@ public struct AlterShareGroupOffsetsResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeArray(responses, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }
@@ -179,7 +179,7 @@ public struct AlterShareGroupOffsetsResponse: KafkaMessage {
                 let flexible = true
                 writer.writeInteger(partitionIndex)
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 if flexible { writer.writeUnsignedVarint(0) }
             }
         }

@@ -153,7 +153,7 @@ public struct AlterUserScramCredentialsResponse: KafkaMessage {
             let flexible = true
             writer.writeString(user, flexible: flexible)
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

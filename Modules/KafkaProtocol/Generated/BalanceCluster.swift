@@ -85,7 +85,7 @@ public struct BalanceClusterResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeInteger(moveCount)
         writer.writeArray(moves, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         writer.writeInteger(blockedCount)

@@ -136,7 +136,7 @@ public struct ConsumerGroupHeartbeatResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeNullableString(memberId, flexible: flexible)
         writer.writeInteger(memberEpoch)
         writer.writeInteger(heartbeatIntervalMs)

@@ -125,7 +125,7 @@ public struct CreateAclsResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = version >= 2
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

@@ -144,7 +144,7 @@ public struct CreatePartitionsResponse: KafkaMessage {
             let flexible = version >= 2
             writer.writeString(name, flexible: flexible)
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

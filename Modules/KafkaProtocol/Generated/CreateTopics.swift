@@ -220,7 +220,7 @@ public struct CreateTopicsResponse: KafkaMessage {
                 writer.writeUUID(topicId)
             }
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if version >= 5 {
                 writer.writeInteger(numPartitions)
             }

@@ -128,7 +128,7 @@ public struct DeleteAclsResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = version >= 2
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeArray(matchingAcls, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
             if flexible { writer.writeUnsignedVarint(0) }
         }
@@ -176,7 +176,7 @@ public struct DeleteAclsResponse: KafkaMessage {
             public func write(to writer: inout KafkaWriter, version: Int16) {
                 let flexible = version >= 2
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 writer.writeInteger(resourceType)
                 writer.writeString(resourceName, flexible: flexible)
                 writer.writeInteger(patternType)

@@ -87,7 +87,7 @@ public struct DeleteShareGroupOffsetsResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeArray(responses, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }
@@ -122,7 +122,7 @@ public struct DeleteShareGroupOffsetsResponse: KafkaMessage {
             writer.writeString(topicName, flexible: flexible)
             writer.writeUUID(topicId)
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

@@ -168,7 +168,7 @@ public struct DeleteTopicsResponse: KafkaMessage {
             }
             writer.writeError(errorCode)
             if version >= 5 {
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
             }
             if flexible { writer.writeUnsignedVarint(0) }
         }

@@ -85,7 +85,7 @@ public struct DescribeChangesResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeArray(changes, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         writer.writeInteger(lastVersion)
         writer.writeBool(hasMore)

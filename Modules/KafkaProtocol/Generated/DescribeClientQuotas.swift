@@ -94,7 +94,7 @@ public struct DescribeClientQuotasResponse: KafkaMessage {
         let flexible = version >= 1
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeNullableArray(entries, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }

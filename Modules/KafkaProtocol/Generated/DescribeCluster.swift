@@ -195,7 +195,7 @@ public struct DescribeClusterResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         if version >= 1 {
             writer.writeInteger(endpointType)
         }

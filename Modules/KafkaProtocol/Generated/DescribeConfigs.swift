@@ -130,7 +130,7 @@ public struct DescribeConfigsResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = version >= 4
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeInteger(resourceType)
             writer.writeString(resourceName, flexible: flexible)
             writer.writeArray(configs, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }

@@ -114,7 +114,7 @@ public struct DescribeGroupsResponse: KafkaMessage {
             let flexible = version >= 5
             writer.writeError(errorCode)
             if version >= 6 {
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
             }
             writer.writeString(groupId, flexible: flexible)
             writer.writeString(groupState, flexible: flexible)

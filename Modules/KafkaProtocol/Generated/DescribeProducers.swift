@@ -138,7 +138,7 @@ public struct DescribeProducersResponse: KafkaMessage {
                 let flexible = true
                 writer.writeInteger(partitionIndex)
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 writer.writeArray(activeProducers, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
                 if flexible { writer.writeUnsignedVarint(0) }
             }

@@ -127,7 +127,7 @@ public struct DescribeQuorumResponse: KafkaMessage {
         let flexible = true
         writer.writeError(errorCode)
         if version >= 2 {
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
         }
         writer.writeArray(topics, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if version >= 2 {
@@ -216,7 +216,7 @@ public struct DescribeQuorumResponse: KafkaMessage {
                 writer.writeInteger(partitionIndex)
                 writer.writeError(errorCode)
                 if version >= 2 {
-                    writer.writeNullableString(errorMessage, flexible: flexible)
+                    writer.writeErrorMessage(errorMessage, flexible: flexible)
                 }
                 writer.writeInteger(leaderId)
                 writer.writeInteger(leaderEpoch)

@@ -141,7 +141,7 @@ public struct DescribeShareGroupOffsetsResponse: KafkaMessage {
             writer.writeString(groupId, flexible: flexible)
             writer.writeArray(topics, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
 
@@ -217,7 +217,7 @@ public struct DescribeShareGroupOffsetsResponse: KafkaMessage {
                         writer.writeInteger(lag)
                     }
                     writer.writeError(errorCode)
-                    writer.writeNullableString(errorMessage, flexible: flexible)
+                    writer.writeErrorMessage(errorMessage, flexible: flexible)
                     if flexible { writer.writeUnsignedVarint(0) }
                 }
             }

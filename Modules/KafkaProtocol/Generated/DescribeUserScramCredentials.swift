@@ -82,7 +82,7 @@ public struct DescribeUserScramCredentialsResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeArray(results, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }
@@ -116,7 +116,7 @@ public struct DescribeUserScramCredentialsResponse: KafkaMessage {
             let flexible = true
             writer.writeString(user, flexible: flexible)
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeArray(credentialInfos, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
             if flexible { writer.writeUnsignedVarint(0) }
         }

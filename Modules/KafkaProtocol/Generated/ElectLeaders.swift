@@ -189,7 +189,7 @@ public struct ElectLeadersResponse: KafkaMessage {
                 let flexible = version >= 2
                 writer.writeInteger(partitionId)
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 if flexible { writer.writeUnsignedVarint(0) }
             }
         }

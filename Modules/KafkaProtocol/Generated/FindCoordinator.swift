@@ -107,7 +107,7 @@ public struct FindCoordinatorResponse: KafkaMessage {
             writer.writeError(errorCode)
         }
         if (1...3).contains(version) {
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
         }
         if version <= 3 {
             writer.writeInteger(nodeId)
@@ -162,7 +162,7 @@ public struct FindCoordinatorResponse: KafkaMessage {
             writer.writeString(host, flexible: flexible)
             writer.writeInteger(port)
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }

@@ -150,7 +150,7 @@ public struct IncrementalAlterConfigsResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = version >= 1
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeInteger(resourceType)
             writer.writeString(resourceName, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }

@@ -238,7 +238,7 @@ public struct ProduceResponse: KafkaMessage {
                     writer.writeArray(recordErrors, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
                 }
                 if version >= 8 {
-                    writer.writeNullableString(errorMessage, flexible: flexible)
+                    writer.writeErrorMessage(errorMessage, flexible: flexible)
                 }
                 if flexible {
                     // A tag whose value is the default is not written: old clients mis-skip tags.
@@ -275,7 +275,7 @@ public struct ProduceResponse: KafkaMessage {
                 public func write(to writer: inout KafkaWriter, version: Int16) {
                     let flexible = version >= 9
                     writer.writeInteger(batchIndex)
-                    writer.writeNullableString(batchIndexErrorMessage, flexible: flexible)
+                    writer.writeErrorMessage(batchIndexErrorMessage, flexible: flexible)
                     if flexible { writer.writeUnsignedVarint(0) }
                 }
             }

@@ -61,7 +61,7 @@ public struct SaslAuthenticateResponse: KafkaMessage {
     public func write(to writer: inout KafkaWriter, version: Int16) {
         let flexible = version >= 2
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeBytes(authBytes, flexible: flexible)
         if version >= 1 {
             writer.writeInteger(sessionLifetimeMs)

@@ -86,7 +86,7 @@ public struct ScrubTopicResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeArray(partitions, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }

@@ -173,7 +173,7 @@ public struct ShareAcknowledgeResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         if version >= 2 {
             writer.writeInteger(acquisitionLockTimeoutMs)
         }
@@ -237,7 +237,7 @@ public struct ShareAcknowledgeResponse: KafkaMessage {
                 let flexible = true
                 writer.writeInteger(partitionIndex)
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 currentLeader.write(to: &writer, version: version)
                 if flexible { writer.writeUnsignedVarint(0) }
             }

@@ -231,7 +231,7 @@ public struct ShareFetchResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         writer.writeInteger(acquisitionLockTimeoutMs)
         writer.writeArray(responses, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         writer.writeArray(nodeEndpoints, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
@@ -309,9 +309,9 @@ public struct ShareFetchResponse: KafkaMessage {
                 let flexible = true
                 writer.writeInteger(partitionIndex)
                 writer.writeError(errorCode)
-                writer.writeNullableString(errorMessage, flexible: flexible)
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
                 writer.writeInteger(acknowledgeErrorCode)
-                writer.writeNullableString(acknowledgeErrorMessage, flexible: flexible)
+                writer.writeErrorMessage(acknowledgeErrorMessage, flexible: flexible)
                 currentLeader.write(to: &writer, version: version)
                 if version <= 0 {
                     writer.writeNullableBytes(records, flexible: flexible)

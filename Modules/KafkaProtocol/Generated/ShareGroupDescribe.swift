@@ -104,7 +104,7 @@ public struct ShareGroupDescribeResponse: KafkaMessage {
         public func write(to writer: inout KafkaWriter, version: Int16) {
             let flexible = true
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             writer.writeString(groupId, flexible: flexible)
             writer.writeString(groupState, flexible: flexible)
             writer.writeInteger(groupEpoch)

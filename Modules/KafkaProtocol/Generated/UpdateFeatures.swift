@@ -116,7 +116,7 @@ public struct UpdateFeaturesResponse: KafkaMessage {
         let flexible = true
         writer.writeInteger(throttleTimeMs)
         writer.writeError(errorCode)
-        writer.writeNullableString(errorMessage, flexible: flexible)
+        writer.writeErrorMessage(errorMessage, flexible: flexible)
         if version <= 1 {
             writer.writeArray(results, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         }
@@ -149,7 +149,7 @@ public struct UpdateFeaturesResponse: KafkaMessage {
             let flexible = true
             writer.writeString(feature, flexible: flexible)
             writer.writeError(errorCode)
-            writer.writeNullableString(errorMessage, flexible: flexible)
+            writer.writeErrorMessage(errorMessage, flexible: flexible)
             if flexible { writer.writeUnsignedVarint(0) }
         }
     }
