@@ -31,8 +31,11 @@ struct MemberSubscription: Equatable, Sendable {
     /// The names that are kept of those that a client has sent: sorted, each once.
     ///
     /// A name that is not ASCII can never be a topic's, and would be slow in every look-up.
+    /// With one beyond 32,767 bytes, Java's client could not read the description of the group.
     static func keptTopics(of names: [String]) -> [String] {
-        let ascii: [String] = names.filter { name in name.utf8.allSatisfy { $0 < 0x80 } }
+        let ascii: [String] = names.filter { name in
+            name.utf8.count <= Int16.max && name.utf8.allSatisfy { $0 < 0x80 }
+        }
         return Set(ascii).sortedByBytes()
     }
 }

@@ -158,9 +158,10 @@ import Testing
         #expect(driver.error(Driver.joining("b", topics: ["t", "x", "y"])) == nil)
     }
 
-    @Test func `names of topics that are not ASCII are not kept`() throws {
+    @Test func `names of topics that are not ASCII, or far too long, are not kept`() throws {
         let driver = Driver()
-        try driver.answer(Driver.joining("a", topics: ["x", "caf\u{E9}", "t"]))
+        let long = String(repeating: "a", count: 1 << 15)
+        try driver.answer(Driver.joining("a", topics: ["x", "caf\u{E9}", long, "t"]))
         #expect(driver.group?.members["a"]?.subscription.topics == ["t", "x"])
     }
 
