@@ -131,6 +131,7 @@ final class TLSMaterial: Sendable {
         configuration.minimumTLSVersion = minimum == .tls13 ? .tlsv13 : .tlsv12
         // With TLS 1.2: keys that are forgotten afterwards, and encryption that is authenticated.
         configuration.cipherSuites = "ECDHE+AESGCM:ECDHE+CHACHA20"
+        configuration.verifySignatureAlgorithms = TLSSignatures.accepted
         // The other side's last word is waited for no longer than this.
         configuration.shutdownTimeout = .seconds(1)
         return configuration

@@ -18,9 +18,10 @@ import Testing
         _ serial: Int,
         by signer: String?,
         bits: Int? = nil,
+        kind: String = "ec -pkeyopt ec_paramgen_curve:P-256",
         _ options: String = ""
     ) throws {
-        let key = bits.map { "rsa:\($0)" } ?? "ec -pkeyopt ec_paramgen_curve:P-256"
+        let key = bits.map { "rsa:\($0)" } ?? kind
         let script = """
             cd '\(folder.file(""))' && openssl req -x509 -nodes -newkey \(key) -subj /CN=\(name) \
             -set_serial \(serial) -keyout \(name).key -out \(name).crt \(options) 2>/dev/null \
@@ -129,6 +130,15 @@ import Testing
         }
         try make("slow", 5, by: "c")
         try expect("slow", .other)
+    }
+
+    @Test(arguments: ["ec -pkeyopt ec_paramgen_curve:P-521", "ed25519"])
+    func `a key that is loaded is also accepted by the other side`(kind: String) throws {
+        try folder.write("revoked", "")
+        try make("ca", 1, by: nil)
+        try make("judge", 2, by: "ca")
+        try make("own", 3, by: "ca", kind: kind)
+        try expect("own", nil)
     }
 
     @Test func `a long name is cut in the reason for a refusal`() {

@@ -3,6 +3,7 @@ import Model
 import NIOCore
 import NIOPosix
 import NIOSSL
+import TLS
 
 /// Asks a server for its certificate, whatever may be wrong with it.
 enum ServerProbe {
@@ -21,6 +22,7 @@ enum ServerProbe {
         // They are looked at, and nothing is sent. Only one who verifies gets to see them all.
         settings.certificateVerification = .noHostnameVerification
         settings.trustRoots = .certificates([])
+        settings.verifySignatureAlgorithms = TLSSignatures.numbers.map(SignatureAlgorithm.init)
         let context = try NIOSSLContext(configuration: settings)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let answer = loop.makePromise(of: [NIOSSLCertificate].self)
