@@ -4,8 +4,10 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     case unreadable(path: String, reason: String)
     /// The file holds no certificate, or a damaged one.
     case noCertificate(path: String)
-    /// The file holds no private key, a damaged one, or one with a password.
+    /// The file holds no private key, or one that is damaged, has a password or is of another kind.
     case noKey(path: String)
+    /// The certificate is for a key with which TLS cannot sign.
+    case unusableCertificate(path: String)
     /// The key is not the certificate's.
     case wrongKey(path: String, certificate: String)
     /// The certificate is out of date, or not valid yet, and the one in use is valid.
@@ -25,12 +27,18 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The TLS library refuses the settings.
     case refused(String)
 
+    private static let kinds = "the kinds RSA (not RSA-PSS), P-256, P-384, P-521 and Ed25519"
+
     /// A sentence for the operator.
     public var description: String {
         switch self {
         case .unreadable(let path, let reason): "cannot read \(path): \(reason)"
         case .noCertificate(let path): "\(path) holds no certificate in PEM form"
-        case .noKey(let path): "\(path) holds no private key in PEM form without a password"
+        case .noKey(let path):
+            "\(path) holds no private key in PEM form without a password, or none of \(Self.kinds)"
+        case .unusableCertificate(let path):
+            "TLS cannot use the certificate in \(path): it needs a key for signatures, of "
+                + Self.kinds
         case .wrongKey(let path, let certificate):
             "the key in \(path) does not belong to the certificate in \(certificate)"
         case .notValidNow(let path): "the certificate in \(path) is not valid today"

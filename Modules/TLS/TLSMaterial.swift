@@ -39,6 +39,9 @@ final class TLSMaterial: Sendable {
         revoked = if let path = files.revoked { try SerialNumber.list(path) } else { [] }
         do { _ = try context(for: .server(.none, .tls12)) } catch {
             guard case .refused(let reason) = error else { throw error }
+            if reason.contains("failedToLoadCertificate") {
+                throw .unusableCertificate(path: files.certificate)
+            }
             guard reason.contains("failedToLoadPrivateKey") else { throw error }
             throw .wrongKey(path: files.key, certificate: files.certificate)
         }

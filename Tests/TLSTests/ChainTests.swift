@@ -141,6 +141,16 @@ import Testing
         try expect("own", nil)
     }
 
+    @Test func `a key of another kind is refused with its file and what would do`() throws {
+        try make("ca", 1, by: nil)
+        for kind in ["ed448", "ec -pkeyopt ec_paramgen_curve:P-224"] {
+            try make("own", 2, by: "ca", kind: kind)
+            let text = #expect(throws: TLSError.self) { try folder.identity("own") }?.description
+            #expect(text?.contains(folder.file("own.")) == true, "\(kind)")
+            #expect(text?.contains("P-256") == true, "\(kind)")
+        }
+    }
+
     @Test func `a long name is cut in the reason for a refusal`() {
         let name = String(repeating: "\u{301}", count: 9000)
         #expect(TLSHandshakeError(.certificateUntrusted, detail: name).detail.utf8.count == 1003)
