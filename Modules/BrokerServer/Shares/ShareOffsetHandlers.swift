@@ -40,12 +40,12 @@ enum ShareOffsetHandlers {
 
     private static func summary(
         of group: String,
-        listsTopics: Bool,
+        among topics: Set<TopicID>?,
         _ broker: Broker,
         then: @escaping (Result<ShareGroupSummary, KafkaError>) -> Void
     ) {
         broker.ask(broker.shard(coordinating: group)) { broker, answer in
-            answer(broker.shard.coordinator.shareGroup(group, listsTopics: listsTopics))
+            answer(broker.shard.coordinator.shareGroup(group, among: topics))
         } then: {
             then($0)
         }
@@ -105,7 +105,9 @@ extension ShareOffsetHandlers {
                 end([], error, nil)
                 continue
             }
-            summary(of: asked.groupId, listsTopics: asked.topics == nil, broker) { summary in
+            let named = asked.topics?.compactMap { broker.metadata.topic(named: $0.topicName) }
+            let ids = named.map { Set($0.map(\.topicID)) }
+            summary(of: asked.groupId, among: ids, broker) { summary in
                 switch wanted(asked, summary, request) {
                 case .failure(let error): end([], error, nil)
                 case .success(let topics):
@@ -298,7 +300,7 @@ extension ShareOffsetHandlers {
                 if let error { return refuse(error) }
                 request.answer { response.write(to: &$0, version: request.version) }
             }
-            summary(of: group, listsTopics: false, broker) { summary in
+            summary(of: group, among: [], broker) { summary in
                 // Fetches can leave offsets under a name that the coordinator does not know.
                 let isUnknown = summary == .failure(.groupIDNotFound)
                 if case .failure(let error) = summary, !isUnknown { return finish(error) }

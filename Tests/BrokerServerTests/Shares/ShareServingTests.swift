@@ -465,7 +465,7 @@ import Testing
         let member = try await ShareMember("1", broker)
         #expect(try await member.fetch() == ["bx1", "cx1"])
         #expect(try await member.say(.init(2, .accept)) == KafkaError.none)
-        #expect(try await described("t") == [[1, 1], [-1, -1]])
+        #expect(try await described("t") == [[1, 1], [0, 0]])
         let deleted = try await client.call(
             .deleteShareGroupOffsets,
             0,

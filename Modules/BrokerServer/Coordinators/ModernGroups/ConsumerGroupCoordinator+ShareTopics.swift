@@ -14,25 +14,24 @@ struct ShareGroupSummary: Equatable, Sendable {
 extension ConsumerGroupCoordinator {
     /// What is known of a share group; `groupIDNotFound` if there is none of this name.
     ///
-    /// - Parameter listsTopics: false if nobody needs them; there may be thousands.
+    /// - Parameter wanted: the topics to look for, or nil for all; there may be thousands.
     func shareGroup(
         _ id: String,
-        listsTopics: Bool = true
+        among wanted: Set<TopicID>? = nil
     ) -> Result<ShareGroupSummary, KafkaError> {
         modernGroup(id, .share).map { group in
             let catalog = topics
-            let known = (listsTopics ? group.shareTopics : []).filter {
-                catalog.groupTopic($0.id) != nil
-            }
+            let listed = wanted?.sorted().compactMap { group.shareTopic($0) } ?? group.shareTopics
+            let known = listed.filter { catalog.groupTopic($0.id) != nil }
             return ShareGroupSummary(isEmpty: group.members.isEmpty, topics: known)
         }
     }
 
     /// Whether a partition was added to its topic after a share group had got that topic.
     func wasAdded(_ partition: PartitionID, to topic: TopicID, for id: String) -> Bool {
-        guard case .success(let group) = modernGroup(id, .share) else { return false }
-        let place = group.shareTopics.firstPosition { $0.id >= topic }
-        guard let known = group.shareTopics[place...].first, known.id == topic else { return false }
+        guard case .success(let group) = modernGroup(id, .share),
+            let known = group.shareTopic(topic)
+        else { return false }
         return partition.rawValue >= known.partitionCount
     }
 
@@ -96,6 +95,14 @@ extension ConsumerGroupCoordinator {
             guard partition.modern[id] === live else { return completion(.notCoordinator) }
             partition.dissolve(live, with: [], completion: completion)
         }
+    }
+}
+
+extension ModernGroup {
+    /// One of the topics in which it may have state.
+    fileprivate func shareTopic(_ id: TopicID) -> GroupTopic? {
+        let place = shareTopics.firstPosition { $0.id >= id }
+        return shareTopics[place...].first.flatMap { $0.id == id ? $0 : nil }
     }
 }
 
