@@ -49,6 +49,14 @@ extension ConsumerGroupCoordinator {
                 ShareGroupHeartbeatResponse(.failure(GroupRefusal(.invalidGroupID, text)))
             )
         }
+        // With a longer id it would be given partitions, and each of its fetches would be refused.
+        if beat.epoch == MemberHeartbeat.joining, beat.memberID.utf8.count > ShareTable.nameBytesMax
+        {
+            let text = "The member id has \(ShareTable.nameBytesMax) bytes at most."
+            return answer(
+                ShareGroupHeartbeatResponse(.failure(GroupRefusal(.invalidRequest, text)))
+            )
+        }
         take(beat, of: request.groupId, .share) { answer(ShareGroupHeartbeatResponse($0)) }
     }
 

@@ -192,6 +192,19 @@ import Testing
         #expect(joined?.error == KafkaError.unknownMemberID)
     }
 
+    @Test func `nobody joins a share group with an id that could not fetch`() async throws {
+        let (broker, client) = try await start()
+        var beat = ShareGroupHeartbeatRequest()
+        (beat.groupId, beat.subscribedTopicNames) = ("g", ["orders"])
+        for (count, error) in [(256, KafkaError.invalidRequest), (255, .none)] {
+            beat.memberId = String(repeating: "m", count: count)
+            typealias Response = ShareGroupHeartbeatResponse
+            let answer = try await client.call(.shareGroupHeartbeat, 1, beat, Response.self)
+            #expect(answer.errorCode == error.rawValue)
+        }
+        try await broker.stop()
+    }
+
     @Test func `of names that Unicode takes for equal only one is a group`() async throws {
         let (broker, client) = try await start()
         let names: [(String, KafkaError)] = [
