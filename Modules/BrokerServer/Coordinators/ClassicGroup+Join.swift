@@ -43,7 +43,8 @@ extension ClassicGroup {
         actions.append(.answerJoin(ticket, answer))
     }
 
-    private func refusal(of request: JoinRequest) -> KafkaError? {
+    /// Why a JoinGroup is refused, whoever has sent it.
+    func refusal(of request: JoinRequest) -> KafkaError? {
         if state == .dead { return .coordinatorNotAvailable }
         let timeouts = settings.sessionTimeoutMin...settings.sessionTimeoutMax
         if !timeouts.contains(request.sessionTimeout) { return .invalidSessionTimeout }

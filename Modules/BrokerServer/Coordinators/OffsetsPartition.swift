@@ -211,12 +211,14 @@ extension OffsetsPartition {
             completion(JoinAnswer(error: error, memberID: request.memberID))
         }
         if id.isEmpty { return refuse(.invalidGroupID) }
-        if let live = modern[id], live.group.kind == .consumer, live.group.members.isEmpty {
-            makeClassic(live)
-        }
         if let error = unavailable(for: id) { return refuse(error) }
         guard takeRoom(growth(of: id, by: request), of: .members, for: id) else {
             return refuse(.groupMaxSizeReached)
+        }
+        if let live = modern[id], live.group.kind == .consumer, live.group.members.isEmpty,
+            let error = makeClassic(live, for: request)
+        {
+            return refuse(error)
         }
         if let live = modern[id] {
             // The empty modern group is still there if the log has refused the write of

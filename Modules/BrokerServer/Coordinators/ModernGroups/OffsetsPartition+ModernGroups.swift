@@ -217,17 +217,21 @@ extension OffsetsPartition {
     }
 
     /// Makes an empty consumer group a classic one, which a classic member wants to join.
-    func makeClassic(_ live: LiveModernGroup) {
+    ///
+    /// - Returns: why the member cannot join. One that is at fault itself changes nothing.
+    func makeClassic(_ live: LiveModernGroup, for request: JoinRequest) -> KafkaError? {
         let image = StoredClassicGroup(
             protocolType: ModernGroup.consumerProtocolType,
             generation: live.group.epoch,
             stateTimestamp: live.group.stamp.timestamp,
             members: []
         )
-        replace(
-            live,
-            with: ClassicGroup(id: live.group.id, image: image, settings: settings, now: clock())
-        )
+        let id = live.group.id
+        let classic = ClassicGroup(id: id, image: image, settings: settings, now: clock())
+        if let error = classic.refusal(of: request) { return error }
+        guard request.memberID.isEmpty else { return .unknownMemberID }
+        replace(live, with: classic)
+        return unavailable(for: id)
     }
 
     private func replace(_ live: LiveModernGroup, with classic: ClassicGroup) {

@@ -350,6 +350,18 @@ import Testing
         #expect(driver.join(driver.joinRequest(classic.memberID))?.leader == classic.memberID)
     }
 
+    @Test func `only a join that is taken makes an empty group classic`() throws {
+        try driver.answer(Driver.joining("a"))
+        try driver.answer(MemberHeartbeat(memberID: "a", epoch: -1))
+        var request = driver.joinRequest("")
+        request.sessionTimeout = .zero
+        #expect(driver.join(request)?.error == .invalidSessionTimeout)
+        #expect(driver.join(driver.joinRequest("former"))?.error == .unknownMemberID)
+        #expect(driver.table.listing.list().map(\.type) == ["consumer"])
+        #expect(try #require(driver.join(driver.joinRequest(""))).error == nil)
+        #expect(driver.table.listing.list().map(\.type) == ["classic"])
+    }
+
     @Test func `a rebalance does not wait for a static member that has changed its protocol`()
         throws
     {
