@@ -11,6 +11,8 @@ struct DiskView {
     var limits = DiskLimits()
     var state = DiskState.ample
     var bytesFree = Int.max
+    /// With fewer free bytes, a cleaning writes nothing.
+    var bytesKept = 0
     /// Whether something that is stored waits for room, or all writing does.
     var isShort = false
     /// While it is full: so many bytes of clients' records followers here still take.
@@ -131,6 +133,8 @@ extension RaftManager {
         storage.metrics.bytesFree.set(Int(clamping: look.room.disk.bytesFree))
         storage.metrics.bytes.set(Int(clamping: look.room.disk.bytesTotal))
         storage.disk.bytesFree = Int(clamping: look.room.disk.bytesFree)
+        let percent = Int(clamping: look.room.disk.bytesTotal / 100)
+        storage.disk.bytesKept = percent * Int(storage.log.cleanedPercentFreeMin.rounded(.up))
         storage.disk.isShort = look.room.isShort
         let before = storage.disk.state
         let state = before.next(
@@ -277,6 +281,9 @@ extension Replica {
 
     /// How many bytes were free on its disk at the last look, which may be a second old.
     public var diskBytesFree: Int { storage.disk.bytesFree }
+
+    /// How many bytes a cleaning has to leave free on its disk.
+    public var diskBytesKept: Int { storage.disk.bytesKept }
 
     /// Whether the disk is full and the write-ahead log takes only some dozens of small entries.
     ///

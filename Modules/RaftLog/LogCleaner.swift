@@ -78,4 +78,7 @@ extension LogDirectory {
         guard !isHeld, store.bases.beginChange() else { return completion(.success(nil)) }
         Cleaning(store, in: self, upTo: applied, by: cleaner, answer: completion).begin()
     }
+
+    /// Below this free share of the disk a cleaning writes nothing, in percent.
+    public var cleanedPercentFreeMin: Double { writer.options.cleanedPercentFreeMin }
 }

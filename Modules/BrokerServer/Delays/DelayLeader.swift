@@ -202,15 +202,29 @@ extension DelayLeader {
             return
         }
         let firstEnd = held.segmentEnd(after: oldest) ?? end
-        let room = roomForMove
-        bytesToMove = 0
-        held.messages.visit(before: firstEnd) { message in
-            bytesToMove += message.length
-            return bytesToMove <= room
-        }
-        isMoving = true
         // With little room, one segment goes before the messages of the next one are written.
-        move(after: 0, before: fullSince == nil ? end : firstEnd)
+        var last = fullSince == nil ? end : firstEnd
+        if last > unneededEnd, bytes(before: last) > roomForMove(before: last) {
+            last = max(firstEnd, unneededEnd)
+        }
+        // Unneeded segments go while the move is under way; the others stay until a cleaning ends.
+        bytesToMove = bytes(before: last > unneededEnd ? last : firstEnd)
+        isMoving = true
+        move(after: 0, before: last)
+    }
+
+    /// The segments before this entry stay only for their messages; 0 if there are none.
+    private var unneededEnd: LogIndex { held.segmentEnd(notAfter: partition.history.start) ?? 0 }
+
+    /// The bytes of the messages before an entry; the count ends once they do not fit.
+    private func bytes(before end: LogIndex) -> Int {
+        let room = roomForMove(before: end)
+        var count = 0
+        held.messages.visit(before: end) { message in
+            count += message.length
+            return count <= room
+        }
+        return count
     }
 
     /// Whether messages are to leave all ended segments, so that those can be cleaned.
@@ -223,16 +237,20 @@ extension DelayLeader {
             || writtenBytes &- delays.bytesAtLastMove >= UInt64(held.bytes)
     }
 
-    /// How many bytes may still be moved.
+    /// How many bytes may still be moved out of the segments before an entry.
     ///
-    /// For one step there is the reserve.
-    private var roomForMove: Int {
-        max(partition.replica.map(diskBytesFree) ?? 0, Self.moveBytesMax)
+    /// Unneeded segments give their room back at once, and for one step there is the reserve. Other
+    /// segments are freed only by a cleaning, so half of the room that it may use is left to it.
+    private func roomForMove(before end: LogIndex) -> Int {
+        guard let replica = partition.replica else { return 0 }
+        let free = diskBytesFree(replica)
+        guard end > unneededEnd else { return max(free, Self.moveBytesMax) }
+        return max(0, free - replica.diskBytesKept) / 2
     }
 
     private func move(after id: UInt64, before end: LogIndex) {
         // Half a move frees nothing, and takes the room that is needed to cancel the messages.
-        guard bytesToMove <= roomForMove else {
+        guard bytesToMove <= roomForMove(before: end) else {
             noteLackOfRoom()
             return endMove(isDone: false)
         }
@@ -261,8 +279,7 @@ extension DelayLeader {
 
     /// Asks for attention, unless the move was an early one for which nothing waits yet.
     private func noteLackOfRoom() {
-        let unneeded = held.segmentEnd(notAfter: partition.history.start) ?? 0
-        let holdsUpDeletion = held.messages.oldestEntry.map { $0 < unneeded } ?? false
+        let holdsUpDeletion = held.messages.oldestEntry.map { $0 < unneededEnd } ?? false
         guard holdsUpDeletion || partition.cleaning.dueSince != nil else { return }
         let trouble = Trouble.unmovedMessages(topic: partition.topic, partition: partition.id)
         partition.produces.shard.shared.limits.troubles.note(trouble)

@@ -137,4 +137,35 @@ import Testing
         try await eventually { try await needed() != first }
         try await broker.stop()
     }
+
+    @Test func `a move for a cleaning leaves room for that cleaning`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let configs = ["martlet.delay.enable": "true", "cleanup.policy": "compact"]
+        try await broker.createTopic("t", configs: configs)
+        let client = try await broker.client()
+        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
+        let batch = try SampleRecord.batch([large, SampleRecord("b")])
+        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        let needed = { () async throws -> LogIndex? in
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
+        }
+        let first = try #require(await needed())
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 1_000_000 }
+            partition?.endSegment(now: broker.unixMilliseconds)
+        }
+        try await eventually {
+            try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
+                == [.unmovedMessages(topic: "t", partition: 0)]
+        }
+        #expect(try await needed() == first)
+        try await broker.reference.run {
+            let leader = $0.shard.table.partition("t", 0)?.delays?.leader
+            leader?.diskBytesFree = { $0.diskBytesKept + 2_000_000 }
+        }
+        try await eventually { try await needed() != first }
+        try await broker.stop()
+    }
 }
