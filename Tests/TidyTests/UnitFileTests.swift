@@ -142,6 +142,17 @@ import Testing
         }
     }
 
+    @Test func `paths begin where the caller stands, and no option is passed over`() throws {
+        try withInstalledRoot { root in
+            let tool = repository.root.appendingPathComponent("Tools/install").path
+            let command = ["DESTDIR=stage", tool, "--bin", "bin"]
+            #expect(try run(command + ["--prefix", "/opt"], in: root).status == 64)
+            let result = try run(command, in: root)
+            #expect(result.status == 0, "\(result.output)")
+            #expect(FileManager.default.fileExists(atPath: "\(root.path)/stage/usr/sbin/brokerd"))
+        }
+    }
+
     @Test(arguments: services + ["martlet-activatord@.service"])
     func `a daemon is exposed by 1.2 at most`(unit: String) throws {
         let path = repository.root.appendingPathComponent("systemd/\(unit)").path
