@@ -153,8 +153,18 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
             changed: { new, old in new.keysChanged(since: old) },
             apply: { [self] new, running in
                 // The others need a restart, which must not fail. Only it brings new credentials.
-                if !live.isSuperset(of: new.keysChanged(since: running)) {
-                    try new.checkStart(hasCredentials: false)
+                let changed = new.keysChanged(since: running)
+                if !live.isSuperset(of: changed) { try new.checkStart(hasCredentials: false) }
+                if new.dataDirectory == running.dataDirectory,
+                    let key = changed.first(where: ["broker_id", "controller_id"].contains)
+                {
+                    throw DaemonFailure(
+                        status: .config,
+                        reason: """
+                            \(key) has changed, but \(new.dataDirectory) belongs to the old one: \
+                            correct it; a new \(key) needs an empty data directory
+                            """
+                    )
                 }
                 let access = try PeerAccess(new.peers)
                 let server = peerServer.withLock { $0 }

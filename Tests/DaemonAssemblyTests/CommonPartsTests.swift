@@ -191,6 +191,25 @@ import Testing
         #expect(pipeline.level == .error)
     }
 
+    @Test func `a reload refuses another id, unless the data directory is new too`() throws {
+        let reload = try makeParts().settingsReload()
+        func renumber(directory: String) throws {
+            let text = """
+                controller_id: 2
+                controllers: ["2@127.0.0.1:9190"]
+                data_directory: \(directory)
+                disk_reserve_bytes: 0
+
+                """
+            try Data(text.utf8).write(to: URL(fileURLWithPath: file))
+        }
+        try renumber(directory: data)
+        let failure = #expect(throws: DaemonFailure.self) { try reload.reload() }
+        #expect(failure?.reason.hasPrefix("controller_id has changed") == true)
+        try renumber(directory: data + "2")
+        #expect(try reload.reload().waiting.contains("controller_id"))
+    }
+
     /// Writes a certificate for other daemons with this URI; returns the settings that name it.
     private func writePeerCertificate(_ uri: String) throws -> String {
         let validity = Validity(now: Int64(Date().timeIntervalSince1970), days: 60)
