@@ -1,17 +1,42 @@
 import KafkaProtocol
+import Model
 import NIOCore
 
 // Where partitions' copies lie, and how they are moved.
 extension ClusterClient {
     /// Orders moves of partitions' copies, which then take their time; nil goes back.
     ///
+    /// While the controllers do not answer, the order is repeated until the deadline.
     /// - Throws: when no broker takes the request; what became of each move is in its outcome.
     public func reassign(
         _ moves: [(partition: PartitionName, brokers: [Int32]?)]
     ) async throws(KafkaClientError) -> [ReassignmentOutcome] {
+        let end = NIODeadline.now() + options.deadline
+        // The broker has to answer before its connection is given up.
+        let waitMax = TimeAmount.nanoseconds(options.requestTimeout.nanoseconds / 3 * 2)
+        var outcomes = try await order(moves, waiting: waitMax)
+        var isDelayTold = false
+        while let error = outcomes.first?.error, case .refused(.requestTimedOut, _) = error,
+            outcomes.allSatisfy({ $0.error == error }), .now() + options.retryPause < end
+        {
+            if !isDelayTold { options.onDelay?(error) }
+            isDelayTold = true
+            let wait = min(waitMax, end - .now())
+            try? await Task.sleep(for: .nanoseconds(options.retryPause.nanoseconds))
+            if Task.isCancelled { break }
+            outcomes = try await order(moves, waiting: wait)
+        }
+        return outcomes
+    }
+
+    /// Orders moves once; a broker waits so long for the controllers.
+    private func order(
+        _ moves: [(partition: PartitionName, brokers: [Int32]?)],
+        waiting time: TimeAmount
+    ) async throws(KafkaClientError) -> [ReassignmentOutcome] {
         typealias Topic = AlterPartitionReassignmentsRequest.ReassignableTopic
         var request = AlterPartitionReassignmentsRequest()
-        request.timeoutMs = Int32(clamping: options.requestTimeout.nanoseconds / 1_500_000)
+        request.timeoutMs = Int32(clamping: time.nanoseconds / 1_000_000)
         for move in moves {
             var partition = Topic.ReassignablePartition()
             partition.partitionIndex = move.partition.partition

@@ -415,7 +415,7 @@ final class FakeConnection: ChannelInboundHandler {
     ) -> AlterPartitionReassignmentsResponse {
         typealias Topic = AlterPartitionReassignmentsResponse.ReassignableTopicResponse
         var response = AlterPartitionReassignmentsResponse()
-        response.errorCode = refusal.rawValue
+        if refusal != .requestTimedOut { response.errorCode = refusal.rawValue }
         for topic in request.topics {
             var answers = Topic()
             answers.name = topic.name
@@ -426,7 +426,10 @@ final class FakeConnection: ChannelInboundHandler {
                 )
                 var answer = Topic.ReassignablePartitionResponse()
                 answer.partitionIndex = move.partitionIndex
-                if state.topics[topic.name]?.indices.contains(Int(move.partitionIndex)) != true {
+                let known = state.topics[topic.name]?.indices ?? 0..<0
+                if refusal == .requestTimedOut {
+                    answer.errorCode = refusal.rawValue
+                } else if !known.contains(Int(move.partitionIndex)) {
                     answer.errorCode = KafkaError.unknownTopicOrPartition.rawValue
                 } else if move.replicas == nil, state.moves[key] == nil {
                     answer.errorCode = KafkaError.noReassignmentInProgress.rawValue

@@ -50,6 +50,29 @@ import Testing
         await broker.stop()
     }
 
+    @Test(arguments: [true, false])
+    func `a move is ordered again until the controllers answer, or the time is over`(
+        comeBack: Bool
+    ) async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(
+            deadline: comeBack ? .minutes(1) : .milliseconds(100)
+        )
+        await broker.with {
+            $0.mischief = { api, count in
+                guard api == .alterPartitionReassignments, count < 3 || !comeBack else {
+                    return .none
+                }
+                return .refuse(.requestTimedOut)
+            }
+        }
+        let outcomes = try await client.reassign([(PartitionName("orders", 0), [1])])
+        let timeout = KafkaClientError.refused(.requestTimedOut, message: nil)
+        #expect(outcomes.count == 1)
+        #expect(outcomes.first?.error == (comeBack ? nil : timeout))
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a change that is never answered is remembered, but no trial`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
         await broker.with { $0.mischief = { api, _ in api == .createTopics ? .drop : .none } }
