@@ -11,7 +11,9 @@ struct Balance: ToolCommand {
             Shows the plan, then moves a few partitions at a time, while clients go on. New \
             brokers get their share, and the copies of a partition are in as many racks as there \
             are copies. A tool that is interrupted stops nothing that has begun, and begins \
-            nothing more; run it again to go on.
+            nothing more; run it again to go on. A plan leaves out brokers that are away, and \
+            partitions that are still getting copies; with --json, away_brokers and copying tell \
+            of them.
             """
     )
 
@@ -34,7 +36,11 @@ struct Balance: ToolCommand {
             // Asked before the plan: a move that ends in between may have been left out of it.
             var isCopying = try await Self.isCopying(client)
             let plan = try await client.plan(.copies)
-            if isDryRun, output.isJSON(cluster) { return try Terminal.put(json: PlanJSON(plan)) }
+            if isDryRun, output.isJSON(cluster) {
+                var json = PlanJSON(plan)
+                (json.awayBrokers, json.copying) = (await Self.awayBrokers(client), isCopying)
+                return try Terminal.put(json: json)
+            }
             guard plan.moveCount > 0 else { return await Self.printEnd(isCopying, client) }
             await Plan.show(plan, client)
             guard !isDryRun else {
@@ -91,11 +97,15 @@ struct Balance: ToolCommand {
         print(lines.isEmpty ? "the cluster is balanced" : lines.joined(separator: "\n"))
     }
 
-    /// What a plan does not cover now, a line for each reason.
-    private static func leftOut(_ isCopying: Bool, _ client: ClusterClient) async -> [String] {
+    private static func awayBrokers(_ client: ClusterClient) async -> [Int32] {
         let known = Set(await client.brokerAddresses().keys)
         let online = try? await client.describe(topics: []).brokers.map(\.id)
-        let away = online.map { known.subtracting($0).sorted() } ?? []
+        return online.map { known.subtracting($0).sorted() } ?? []
+    }
+
+    /// What a plan does not cover now, a line for each reason.
+    private static func leftOut(_ isCopying: Bool, _ client: ClusterClient) async -> [String] {
+        let away = await awayBrokers(client)
         var lines: [String] = []
         if !away.isEmpty {
             lines.append(
@@ -131,6 +141,10 @@ struct PlanJSON: Encodable {
     var moveCount: Int
     var blocked: [Blocked]
     var blockedCount: Int
+    /// Only of a balance: the brokers that it leaves out, with their partitions.
+    var awayBrokers: [Int32]?
+    /// Only of a balance: whether it leaves out partitions that are still getting copies.
+    var copying: Bool?
 
     init(_ plan: BalanceDescription) {
         moves = plan.moves.map {

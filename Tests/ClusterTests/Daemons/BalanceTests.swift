@@ -60,6 +60,12 @@ extension ClusterTests {
                     let text = try await cluster.succeed("cluster", "balance --dry-run")
                     return text.hasSuffix(remark) && !text.contains("to move")
                 }
+                try await eventually("JSON says both") {
+                    let json = try await cluster.succeed("cluster", "balance --dry-run --json")
+                        .filter { !$0.isWhitespace }
+                    return json.contains(#""away_brokers":[3]"#)
+                        && json.contains(#""copying":true"#)
+                }
                 try await eventually("the doctor names the move") {
                     try await cluster.attempt("cluster", "doctor").output
                         .contains("A move waits while broker 3 is away: one: partition 0.")
