@@ -32,6 +32,17 @@ public final class ClusterClient: Sendable {
         }
     }
 
+    /// Forgets all other topics, and does not ask about them any more when metadata are renewed.
+    ///
+    /// For programs that run while topics come and go. No producer or consumer may use the others.
+    public func forgetTopics(except names: Set<String>) async {
+        await onLoop { core, done in
+            core.wantedTopics.formIntersection(names)
+            core.topics = core.topics.filter { names.contains($0.key) }
+            done(())
+        }
+    }
+
     /// Why nobody has taken a connection of this client so far; nil once somebody has.
     ///
     /// That need not be a broker yet: systemd keeps the sockets of one that restarts.

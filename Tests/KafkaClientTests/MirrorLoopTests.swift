@@ -1,4 +1,3 @@
-import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
@@ -6,6 +5,7 @@ import Synchronization
 import Testing
 import ToolSupport
 
+@testable import KafkaClient
 @testable import MirrorVerb
 
 extension MirrorLoop {
@@ -129,6 +129,27 @@ extension MirrorLoop {
         try await loop.run()
         #expect(lines.count("it tries once more") == 1)
         #expect(lines.count("copied 2 records") == 1)
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
+    @Test func `a mirror forgets topics that are gone`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        await there.create("gone")
+        _ = try await source.offset(of: PartitionName("gone", 0), at: .latest)
+        await there.with { $0.topics["gone"] = nil }
+        var loop = try await MirrorLoop.ofAll(from: source, to: target)
+        loop.say = { _ in }
+        try await loop.run()
+        let names: Set<String> = await source.onLoop { core, done in
+            done(core.wantedTopics.union(core.topics.keys))
+        }
+        #expect(names.contains("orders") && !names.contains("gone"))
         for client in [source, target] { await client.close() }
         for broker in [there, here] { await broker.stop() }
     }

@@ -174,6 +174,7 @@ struct MirrorLoop {
 
     /// Copies until there is something else to copy, or everything is copied: then true.
     private mutating func copy(_ found: inout MirroredTopics.Found) async throws -> Bool {
+        await topics.forgetOthers(than: found)
         var ends = try await source.everyOffset(of: found.partitions, at: .latest)
         let session = try await prepare(found)
         // Transactions that began during the run are not waited for: they have replaced nothing.
@@ -406,6 +407,7 @@ struct MirrorLoop {
                 failedAt = [:]
                 let now = try await topics.look(after: positions)
                 if now != found { return now }
+                await topics.forgetOthers(than: found)
                 if await hasShortCopy(session) { return found }
                 lastLook = .now
             }

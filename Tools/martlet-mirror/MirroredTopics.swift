@@ -105,6 +105,12 @@ struct MirroredTopics {
         return found
     }
 
+    /// Lets the clients forget topics that are not copied: deleted ones would pile up there.
+    func forgetOthers(than found: Found) async {
+        let names = Set(found.sourceIDs.keys).union([PositionTopic.name])
+        for client in [source, settingsSource, target] { await client.forgetTopics(except: names) }
+    }
+
     private mutating func lookAtBoth() async throws(KafkaClientError) -> Found {
         let (there, settings) = try await lookThere()
         let names = there.map(\.name)
