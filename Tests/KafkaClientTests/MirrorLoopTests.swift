@@ -166,6 +166,25 @@ extension MirrorLoop {
         }
     }
 
+    @Test func `a mirror goes on after the topic of its positions was deleted`() async throws {
+        try await withMirror { there, here, lines in
+            await here.with { state in
+                state.topics[PositionTopic.name] = nil
+                // A lasting refusal spares the minute for which a note is tried.
+                state.mischief = { [unowned state] api, _ in
+                    let isGone = state.topics[PositionTopic.name] == nil
+                    return api == .produce && isGone ? .refuse(.invalidRecord) : .none
+                }
+            }
+            let client = ClusterClient(bootstrap: [there.address])
+            try await ClusterClientTests.send(["c"], over: client)
+            await client.close()
+            try await wait { await here.values("orders") == ["a", "b", "c"] }
+            #expect(lines.count("is made anew") == 1)
+            #expect(await here.values(PositionTopic.name).count >= 2)
+        }
+    }
+
     @Test func `a failure that has passed does not count against the next one`() async throws {
         try await withMirror { there, _, lines in
             for failures in 1...3 {

@@ -157,6 +157,11 @@ struct MirrorLoop {
         while true {
             try await Task.sleep(for: pauses.retry)
             do throws(KafkaClientError) {
+                if try await notes.createIfMissing() {
+                    say("martlet mirror: topic '\(PositionTopic.name)' was gone, and is made anew")
+                    noted = [:]
+                    topics.overrides.markAllUnsaved()
+                }
                 let found = try await topics.look(after: positions)
                 if !found.partitions.isEmpty { return found }
             } catch {

@@ -38,6 +38,9 @@ struct Overrides {
         }
     }
 
+    /// Has the next ``save()`` write all notes, since their topic is a new one.
+    mutating func markAllUnsaved() { unsaved.formUnion(notes.keys) }
+
     /// Writes what has changed; after a failure the next call tries again.
     mutating func save() async throws(KafkaClientError) {
         for topic in unsaved {

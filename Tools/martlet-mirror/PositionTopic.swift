@@ -35,7 +35,13 @@ struct PositionTopic {
                 advice: "A mirror creates, reads and writes it to note how far it is."
             )
         }
-        guard cluster.topics.first?.isUnknown ?? true else { return }
+        _ = try await createIfMissing()
+    }
+
+    /// Creates the topic, also when somebody has deleted it; false if it is there.
+    func createIfMissing() async throws(KafkaClientError) -> Bool {
+        let cluster = try await client.describe(topics: [Self.name])
+        guard cluster.topics.first?.isUnknown ?? true else { return false }
         let topic = NewTopic(
             name: Self.name,
             partitions: 1,
@@ -44,7 +50,7 @@ struct PositionTopic {
         )
         let outcome = try await client.create(topic, orFitTo: cluster.brokers.count) { _ in }
         switch outcome?.error {
-        case nil, .refused(.topicAlreadyExists, _): break
+        case nil, .refused(.topicAlreadyExists, _): return true
         case let error?: throw error
         }
     }
