@@ -53,6 +53,8 @@ public struct RaftLogOptions: Sendable {
     ///
     /// The rest is for what cannot wait.
     public private(set) var cleanedPercentFreeMin = 5.0
+    /// Below this free share of the disk no file is kept for new segments, in percent; default 10.
+    private(set) var reusedPercentFreeMin = 10.0
     /// Payloads up to this size are copied into the frame instead of being a part of their own.
     public var copiedPayloadBytesMax = 1024
     /// Called on the writer's thread when syncs took a second or more: the longest, and how many
@@ -75,9 +77,11 @@ public struct RaftLogOptions: Sendable {
 
     /// Lets cleaned records be written as long as the daemon does not warn of its disk.
     ///
-    /// The last percent stays free in any case.
+    /// The last percent stays free in any case. Files that are kept for new segments go well
+    /// before that warning.
     public mutating func follow(diskLowPercent: Int) {
         cleanedPercentFreeMin = min(cleanedPercentFreeMin, Double(max(diskLowPercent, 1)))
+        reusedPercentFreeMin = max(reusedPercentFreeMin, Double(diskLowPercent + 5))
     }
 
     /// From so many bytes on what is durable is written to segments.

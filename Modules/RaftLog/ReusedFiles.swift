@@ -26,8 +26,6 @@ final class ReusedFiles: Sendable {
     static let countMax = 4
     /// What a kept file is cut to; bytes.
     static let bytesMax: UInt64 = 64 << 20
-    /// With less room than that on the disk none is kept.
-    static let percentFreeMin = 10.0
 
     private let state = Mutex(State())
     private let root: String
@@ -35,6 +33,8 @@ final class ReusedFiles: Sendable {
     private let files: any FileStore
     private let gauge: GaugeMetric
     private let bytesMin: UInt64
+    /// With less room than that on the disk none is kept.
+    private let percentFreeMin: Double
 
     init(root: String, files: any FileStore, options: RaftLogOptions) {
         self.root = root
@@ -42,6 +42,7 @@ final class ReusedFiles: Sendable {
         self.files = files
         gauge = options.metrics.reusedFileBytes
         bytesMin = UInt64(options.reusedFileBytesMin)
+        percentFreeMin = options.reusedPercentFreeMin
     }
 
     var isEmpty: Bool { state.withLock { $0.free.isEmpty } }
@@ -125,7 +126,7 @@ final class ReusedFiles: Sendable {
     }
 
     private func hasRoom() throws(DiskError) -> Bool {
-        try files.room(of: root).percentFree >= Self.percentFreeMin
+        try files.room(of: root).percentFree >= percentFreeMin
     }
 
     private func count() {
