@@ -16,6 +16,8 @@ public final class DiskReserve: Sendable {
     private let bytesMax: UInt64
     /// Held while the file is changed.
     private let turn = Mutex(())
+    /// Whether the file is known to hold its room: a copy of the directory may have made it a hole.
+    private let isAllocated = Atomic(false)
 
     /// One piece is a quarter of what is left, but at least this; bytes.
     private static let pieceBytesMin: UInt64 = 1 << 20
@@ -79,9 +81,11 @@ public final class DiskReserve: Sendable {
             let size = size()
             if size > target { return cut(to: target) }
             let kept = room.bytesTotal / 100 * UInt64(max(0, percent))
-            guard size < target, room.bytesFree >= kept + (target - size) else { return }
+            let start = isAllocated.load(ordering: .relaxed) ? size : 0
+            guard start < target, room.bytesFree >= kept + (target - size) else { return }
             do throws(DiskError) {
-                try files.open(path, .create).allocate(from: size, to: target)
+                try files.open(path, .create).allocate(from: start, to: target)
+                isAllocated.store(true, ordering: .relaxed)
             } catch {
                 // Others have taken the room meanwhile: give back the part that was reserved.
                 cut(to: size)

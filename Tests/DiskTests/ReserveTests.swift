@@ -41,6 +41,16 @@ import Testing
         #expect(reserve.bytes == 16 << 20)
     }
 
+    @Test func `a reserve that was found is allocated once more, since it may be a hole`() throws {
+        let files = MemoryFiles(isLogging: true)
+        try files.makeDirectory("/data")
+        try files.open("/data/reserve", .create).truncate(to: 4096)
+        let reserve = DiskReserve(in: "/data", bytes: 4096, files)
+        for _ in 1...2 { reserve.refill(keeping: 5) }
+        let allocations = files.operations.filter { $0.hasPrefix("allocate") }
+        #expect(allocations == ["allocate /data/reserve 0..<4096"])
+    }
+
     @Test func `a reserve is never more than a fiftieth of the disk`() throws {
         let files = try makeFiles()
         files.setCapacity(100 << 20)
