@@ -172,7 +172,7 @@ extension RaftManager {
             after: before,
             room: room,
             of: storages.count > 1 ? storage.log.path : nil,
-            keepsRecords: storage.disk.limits.keepsRecords,
+            limits: storage.disk.limits,
             logger
         )
         sender?.tellPeers(isDiskFull: areAllDisksFull)

@@ -35,6 +35,13 @@ public enum StorageLogLines {
         return "\(Int(room.percentFree)) %\(what) are free"
     }
 
+    /// Why a disk counts as full: neither `df` nor the daemon sees a user's quota.
+    static func lack(of room: DiskRoom, _ limits: DiskLimits) -> String {
+        let share = freeShare(of: room)
+        guard room.percentFree >= Double(max(limits.lowPercent, 1)) else { return share }
+        return "\(share), but that is too little for the log, or a quota is used up"
+    }
+
     /// The disk has another state than before.
     ///
     /// - Parameter directory: the data directory on it, if the daemon has several.
@@ -43,14 +50,14 @@ public enum StorageLogLines {
         after before: DiskState,
         room: DiskRoom,
         of directory: String?,
-        keepsRecords: Bool,
+        limits: DiskLimits,
         _ logger: Logger
     ) {
         let disk = directory.map { "The disk of \($0)" } ?? "The disk"
         let records = "clients' records" + (directory == nil ? "" : " for partitions there")
-        let percent = freeShare(of: room)
+        let percent = state == .full ? lack(of: room, limits) : freeShare(of: room)
         switch state {
-        case .full where !keepsRecords:
+        case .full where !limits.keepsRecords:
             logger.error(
                 "\(disk) is full (\(percent)): the metadata can take only a few more changes",
                 metadata: ["message-id": "\(MessageID.diskFull)"]

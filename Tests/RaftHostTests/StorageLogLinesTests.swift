@@ -12,4 +12,11 @@ import Testing
         (room.filesFree, room.filesTotal) = (0, 0)
         #expect(StorageLogLines.freeShare(of: room) == "50 % are free")
     }
+
+    @Test func `a full disk with much room is explained`() {
+        var room = DiskRoom(bytesFree: 1, bytesTotal: 100)
+        #expect(StorageLogLines.lack(of: room, DiskLimits()) == "1 % are free")
+        room.bytesFree = 99
+        #expect(StorageLogLines.lack(of: room, DiskLimits()).hasSuffix("a quota is used up"))
+    }
 }
