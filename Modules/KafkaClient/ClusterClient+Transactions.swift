@@ -128,12 +128,23 @@ extension ClusterClient {
     public func abort(
         transaction: TransactionDescription
     ) async throws(KafkaClientError) {
+        do throws(KafkaClientError) {
+            try await take(id: transaction.id, timeout: transaction.timeoutMilliseconds)
+        } catch {
+            guard case .refused(.invalidTransactionTimeout, _) = error else { throw error }
+            // The brokers' limit was lowered since. Any timeout will do: the next producer of this
+            // id names its own.
+            try await take(id: transaction.id, timeout: 1)
+        }
+    }
+
+    private func take(id: String, timeout: Int32) async throws(KafkaClientError) {
         var request = InitProducerIdRequest()
-        request.transactionalId = transaction.id
-        request.transactionTimeoutMs = transaction.timeoutMilliseconds
+        request.transactionalId = id
+        request.transactionTimeoutMs = timeout
         // While the transaction is being aborted, the coordinator asks to try again.
         let _: (InitProducerIdResponse, Int32) = try await atCoordinator(
-            of: transaction.id,
+            of: id,
             as: .transaction,
             .initProducerID,
             request

@@ -77,6 +77,8 @@ final class FakeBroker: Sendable {
         var share = ShareGroup()
         /// The transactions by their ids.
         var transactions: [String: Transaction] = [:]
+        /// The longest timeout that a producer may ask for; milliseconds.
+        var transactionTimeoutMax = Int32.max
         /// Where transactions are open in partitions, by their producers.
         var openTransactions: [PartitionKey: [Int64: Int64]] = [:]
         /// The cluster's controllers and their addresses.

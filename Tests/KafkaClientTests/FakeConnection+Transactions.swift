@@ -35,8 +35,12 @@ extension FakeConnection {
     }
 
     /// Ends the open transaction of an id that somebody takes; 51 until it has ended.
-    func takeTransaction(_ id: String) -> InitProducerIdResponse {
+    func takeTransaction(_ id: String, timeout: Int32) -> InitProducerIdResponse {
         var response = InitProducerIdResponse()
+        guard timeout <= state.transactionTimeoutMax else {
+            response.errorCode = KafkaError.invalidTransactionTimeout.rawValue
+            return response
+        }
         var transaction = state.transactions[id] ?? FakeBroker.Transaction(producerID: 1)
         if transaction.state == "Ongoing" {
             transaction.state = "PrepareEpochFence"

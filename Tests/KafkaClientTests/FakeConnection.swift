@@ -118,7 +118,8 @@ final class FakeConnection: ChannelInboundHandler {
         case .initProducerID:
             let request = try read(InitProducerIdRequest.self)
             if let id = request.transactionalId {
-                takeTransaction(id).write(to: &writer, version: version)
+                takeTransaction(id, timeout: request.transactionTimeoutMs)
+                    .write(to: &writer, version: version)
                 return true
             }
             var response = InitProducerIdResponse()

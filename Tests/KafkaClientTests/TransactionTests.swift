@@ -91,6 +91,15 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a transaction is aborted although its timeout is no longer allowed`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with { $0.transactionTimeoutMax = 1_000 }
+        try await client.abort(transaction: client.describe(transaction: "copy"))
+        #expect(try await client.describe(transaction: "copy").state == "CompleteAbort")
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a transaction that nobody knows is aborted in one partition`() async throws {
         let (broker, client) = try await Self.setUp()
         let open = try await client.producers(of: Self.first)
