@@ -212,11 +212,11 @@ private struct Chart {
             queries = [Query(expression: isTime ? "\(text) * 1000" : text, legend: "__auto")]
         case .seconds, .sizes:
             unit = name.kind == .seconds ? "s" : "bytes"
-            queries = ["0.5", "0.99"].map { part in
+            queries = [("0.5", "p50"), ("0.99", "p99")].map { part, label in
                 Query(
                     expression: "histogram_quantile(\(part), sum by (instance, le) "
                         + "(rate(\(text)_bucket[$__rate_interval])))",
-                    legend: "{{instance}} p\(part.dropFirst(2))"
+                    legend: "{{instance}} \(label)"
                 )
             }
         }

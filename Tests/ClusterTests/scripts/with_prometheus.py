@@ -184,6 +184,10 @@ def judge_dashboard():
     for panel in processes["panels"]:
         if any(word in panel["title"] for word in ("share", "delay", "half", "transaction", "login")):
             sys.exit(f"{panel['title']} stands under Processes")
+    for panel in (panel for row in panels for panel in row.get("panels", [])):
+        for target in panel["targets"]:
+            if "quantile(0.5," in target["expr"] and not target["legendFormat"].endswith(" p50"):
+                sys.exit(f"the median of {panel['title']} is called {target['legendFormat']}")
     asked = list(questions(panels))
     if len(asked) < 60:
         sys.exit(f"the dashboard asks only {len(asked)} questions")
