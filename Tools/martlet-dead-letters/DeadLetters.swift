@@ -69,6 +69,7 @@ struct List: ToolCommand {
             Terminal.say(
                 all ? "'\(topic)' has no dead letters" : "no dead letters wait in '\(topic)'"
             )
+            await letters.pointToDeadLetterTopic()
         }
     }
 

@@ -170,6 +170,18 @@ struct LetterTopic {
         }
     }
 
+    /// Says where its letters go, if this is a topic that messages fail in.
+    ///
+    /// That it has no letters would sound as if nothing had failed.
+    func pointToDeadLetterTopic() async {
+        let targets = try? await client.values(of: "martlet.dead.letter.topic", ofTopics: [name])
+        guard let target = targets?[name], !target.isEmpty else { return }
+        Terminal.say(
+            "messages that fail in '\(name)' go to its dead letter topic: "
+                + "martlet dead-letters list \(ShellWord.topic(target))"
+        )
+    }
+
     /// The letter at one place.
     func letter(at place: LetterPlace) async throws -> Letter {
         let range = try await ranges(withRetried: true).first { $0.partition == place.partition }

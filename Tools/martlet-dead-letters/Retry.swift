@@ -72,6 +72,9 @@ struct Retry: ToolCommand {
             }
             await sender.close()
             try conclude(sender, halves: halves)
+            guard sender.counts.isEmpty, halves == 0 else { return }
+            Terminal.say("no dead letters to send back")
+            await source.pointToDeadLetterTopic()
         }
     }
 
@@ -99,7 +102,6 @@ struct Retry: ToolCommand {
         guard all || halves == 0, sender.emptyCount == 0 else {
             throw ToolFailure(.refused, "not all were sent back")
         }
-        if sender.counts.isEmpty, halves == 0 { Terminal.say("no dead letters to send back") }
     }
 
     private func isLeftOut(_ letter: Letter) -> Bool { letter.isHalf && !commitHalfMessages }
