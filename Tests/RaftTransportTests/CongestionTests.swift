@@ -193,6 +193,51 @@ import Testing
         try await server.close()
     }
 
+    @Test func `entries are not repeated behind a short queue that does not move`() async throws {
+        let (server, _) = try await Self.server(reading: .catchUp)
+        let first = try await Node(1) { options in
+            options.silenceMax = .seconds(600)
+            options.congestionBytes = .max
+        }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        try await eventually("a repeat is left out") {
+            try await first.on { parts in
+                var probe = try Self.newAppend(bytes: 20_000)
+                (probe.from, probe.to) = (from, to)
+                parts.transport.send(1001, probe, chain: nil, on: .live)
+                parts.transport.flush()
+                let before = parts.transport.queuedBytes(of: 2)
+                parts.transport.send(1001, probe, chain: nil, on: .live)
+                defer { parts.transport.flush() }
+                // A stream that is closed or full leaves everything out.
+                let isTaking = parts.transport.traffic()[2] != nil && before < 60 << 20
+                return isTaking && parts.transport.queuedBytes(of: 2) == before
+            }
+        }
+        try await first.stop()
+        try await server.close()
+    }
+
+    @Test func `many repeats in one turn do not fill an empty queue`() async throws {
+        let (server, _) = try await Self.server(reading: .catchUp)
+        let first = try await Node(1) { $0.silenceMax = .seconds(600) }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        // So a leader takes the answers to heartbeats that have waited together.
+        let queued = try await first.on { parts in
+            var probe = try Self.newAppend()
+            (probe.from, probe.to) = (from, to)
+            for _ in 0..<50 { parts.transport.send(1001, probe, chain: nil, on: .live) }
+            return parts.transport.queuedBytes(of: 2)
+        }
+        #expect(queued < 2 << 20)
+        try await first.stop()
+        try await server.close()
+    }
+
     @Test func `entries are queued again when they have arrived, or after a snapshot`() throws {
         var waiting = WaitingAppends()
         let probe = try Self.newAppend()
@@ -206,10 +251,10 @@ import Testing
 
     private static let lastIndex = Atomic<UInt64>(0)
 
-    /// An append of 200 kB that repeats no other one.
-    private static func newAppend() throws -> Message {
+    /// An append that repeats no other one.
+    private static func newAppend(bytes: Int = 200_000) throws -> Message {
         let index = lastIndex.add(1, ordering: .relaxed).newValue
-        return Messages.append([try Messages.batchPayload(bytes: 200_000)], index: LogIndex(index))
+        return Messages.append([try Messages.batchPayload(bytes: bytes)], index: LogIndex(index))
     }
 
     /// A peer that counts the bytes of one lane, and reads nothing of the other one.

@@ -43,8 +43,12 @@ final class PeerStream {
     /// At this size the list is emptied: a stream hears neither of arrivals nor of deleted groups.
     private static let snapshotsMax = 4_096
     private var waitingAppends = WaitingAppends()
-    /// About so many bytes can wait in the kernels of both ends, with Linux's defaults.
-    private static let kernelBytes = 8 << 20
+    /// Whether bytes that were written at the look before the last one had not arrived at the last.
+    private var isLate = false
+    /// When it was last asked what has arrived, and how many bytes were written by then.
+    private var lastLook = (time: NIODeadline.uptimeNanoseconds(0), writtenBytes: 0)
+    /// Less than a tick, so that each heartbeat brings a look.
+    private static let lookPause = TimeAmount.milliseconds(50)
     /// Whether the failure of this time is in the log already.
     private var isFailureLogged = false
 
@@ -72,28 +76,31 @@ final class PeerStream {
         return writtenBytes - channelBytes
     }
 
-    /// How many bytes have probably reached the peer; all that were written once nothing waits.
-    private func guessArrivedBytes() -> Int {
-        let sent = countSentBytes()
-        return channelBytes > 0 ? sent - Self.kernelBytes : sent
+    /// How many bytes have reached the peer's kernel, or were lost; with TLS a few less.
+    private func countArrivedBytes() -> Int {
+        guard case .open(let channel) = state else { return writtenBytes }
+        return countSentBytes() - KernelQueue(of: channel).bytes
+    }
+
+    /// Finds out whether bytes are long under way.
+    ///
+    /// The channel does not show that: the kernel takes megabytes, many seconds of a slow link.
+    private func lookAtDelay() {
+        let now = NIODeadline.now()
+        guard now - lastLook.time >= Self.lookPause else { return }
+        isLate = countArrivedBytes() < lastLook.writtenBytes
+        lastLook = (now, writtenBytes)
+        if !isLate, channelBytes == 0 { waitingAppends.removeAll() }
     }
 
     /// Whether much waits for the network, and not for a peer that is too busy to read.
     ///
     /// Such a peer's kernel acknowledges all and then takes no more, so no packet is on its way.
     var waitsForNetwork: Bool {
-        guard case .open(let channel) = state, let socket = channel as? any SocketOptionProvider,
+        guard case .open(let channel) = state,
             countQueuedBytes() >= transport.options.congestionBytes
         else { return false }
-        // The first eight words of Linux's `tcp_info`; word 6 is `tcpi_unacked`.
-        let info: EventLoopFuture<SIMD8<UInt32>> = socket.unsafeGetSocketOption(
-            level: .tcp,
-            name: NIOBSDSocket.Option(rawValue: TCPOption.info)
-        )
-        var packets: UInt32 = 0
-        // On the channel's own loop the answer comes at once.
-        info.assumeIsolated().whenSuccess { packets = $0[6] }
-        return packets > 0
+        return KernelQueue(of: channel).packets > 0
     }
 
     /// Whether the network has lately taken much less than was sent.
@@ -113,14 +120,14 @@ final class PeerStream {
     }
 
     func send(_ group: RaftGroupID, _ message: Message, chain: UInt64?) {
-        if waitingAppends.isRepeat(message, of: group, arrivedBytes: guessArrivedBytes) { return }
+        if waitingAppends.isRepeat(message, of: group, arrivedBytes: countArrivedBytes) { return }
         if let loss = admit() { return drop(group, message, loss) }
         guard writer.append(group, message, chain: chain) else {
             LogLines.tooLarge(transport.name(of: key), group, transport.logger)
             return drop(group, message, .tooLarge)
         }
         // A short queue costs no look-up.
-        if !waitingAppends.isEmpty || channelBytes >= transport.options.congestionBytes {
+        if isLate || !waitingAppends.isEmpty || queuedBytes >= transport.options.congestionBytes {
             waitingAppends.note(message, of: group, end: writtenBytes + writer.bytes)
         }
         if message.type == .snapshot {
@@ -172,7 +179,7 @@ final class PeerStream {
         for part in writer.take() { channel.write(part, promise: nil) }
         channel.flush()
         countChannelBytes(channel)
-        if channelBytes == 0, !waitingAppends.isEmpty { waitingAppends.removeAll() }
+        lookAtDelay()
         metrics.showQueue(channelBytes, on: key.lane)
     }
 
@@ -359,7 +366,7 @@ func limitSilence(_ channel: any Channel, _ limit: TimeAmount) {
 }
 
 /// Linux's numbers for options that NIO has no names for.
-private enum TCPOption {
+enum TCPOption {
     static let keepIdle: CInt = 4
     static let keepInterval: CInt = 5
     static let keepCount: CInt = 6
