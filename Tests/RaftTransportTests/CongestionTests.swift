@@ -249,6 +249,19 @@ import Testing
         #expect(!waiting.isRepeat(probe, of: 1001) { 0 })
     }
 
+    @Test func `snapshots and several repaired entries are not queued again`() throws {
+        var waiting = WaitingAppends()
+        var (one, other) = (try Self.newAppend(), try Self.newAppend())
+        let probe = one
+        (one.context, other.context) = (7, 7)
+        let snapshot = Message(type: .snapshot, to: one.to)
+        for message in [one, other, snapshot] { waiting.note(message, of: 1001, end: 100) }
+        for message in [one, other, snapshot] {
+            #expect(waiting.isRepeat(message, of: 1001) { 99 })
+        }
+        #expect(!waiting.isRepeat(probe, of: 1001) { 99 })
+    }
+
     private static let lastIndex = Atomic<UInt64>(0)
 
     /// An append that repeats no other one.
