@@ -6,6 +6,7 @@ import Raft
 import RaftHost
 import RaftLog
 import Synchronization
+import Telemetry
 import Testing
 
 @testable import RaftTransport
@@ -234,6 +235,33 @@ import Testing
             return parts.transport.queuedBytes(of: 2)
         }
         #expect(queued < 2 << 20)
+        try await first.stop()
+        try await server.close()
+    }
+
+    @Test func `the gauge shows that a queue has run empty`() async throws {
+        let (server, passed) = try await Self.server(reading: .live)
+        let registry = MetricsRegistry()
+        let first = try await Node(1) { $0.metrics = registry }
+        let port = try #require(server.localAddress?.port)
+        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        for count in [1, 200] {
+            try await first.on { parts in
+                for _ in 0..<count {
+                    var message = try Self.newAppend()
+                    (message.from, message.to) = (from, to)
+                    parts.transport.send(1001, message, chain: nil, on: .live)
+                }
+                parts.transport.flush()
+            }
+            try await eventually("all has arrived") { passed.count >= count * 200_000 }
+        }
+        let line = #"martlet_raft_transport_queue_bytes{peer="2",lane="live"} 0"#
+        try await eventually("nothing waits") {
+            _ = try await first.on { $0.transport.traffic() }
+            return registry.prometheusText().contains(line)
+        }
         try await first.stop()
         try await server.close()
     }

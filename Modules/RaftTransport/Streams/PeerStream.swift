@@ -71,8 +71,11 @@ final class PeerStream {
     var isOpen: Bool { if case .open = state { true } else { false } }
 
     /// How many bytes have left so far: the kernel has taken them, or they were lost.
+    ///
+    /// It is asked every second, so the gauge follows a queue to which nothing more is added.
     func countSentBytes() -> Int {
         if case .open(let channel) = state { countChannelBytes(channel) }
+        metrics.showQueue(channelBytes, on: key.lane)
         return writtenBytes - channelBytes
     }
 
@@ -308,6 +311,7 @@ extension PeerStream {
         snapshots = [:]
         waitingAppends.removeAll()
         (channelBytes, congestedUntil) = (0, nil)
+        metrics.showQueue(0, on: key.lane)
         startPause()
     }
 
