@@ -37,8 +37,9 @@ struct FullMembers {
     /// The tick up to which each of them counts as full, unless it says so again.
     private var ends: [NodeID: UInt64] = [:]
     private var lastEnd: UInt64 = 0
-    /// The entry with which the last probe for each full member began, and when it was sent.
-    var probes: [NodeID: (first: LogIndex, tick: UInt64)] = [:]
+    /// The entry with which the last probe for each full member began, the tick when it was sent,
+    /// and for how many ticks it is not repeated.
+    var probes: [NodeID: (first: LogIndex, tick: UInt64, pause: UInt64)] = [:]
     /// From this tick on, a member that has room again need not wait for its snapshot's timeout.
     var nextEarlySnapshot: UInt64 = 0
 
@@ -64,8 +65,10 @@ struct FullMembers {
 
 /// A full follower drops records without an answer, and the core repeats them with each heartbeat.
 extension Replica {
-    /// So long a full follower is not sent the same records again: 10 s.
-    private static let fullPauseTicks: UInt64 = 100
+    /// So long a full follower is not sent the same records again: 10 s, doubling up to 320 s.
+    ///
+    /// Each try costs up to a megabyte for each partition. The pause ends when it has room.
+    private static let fullPauseTicks: (first: UInt64, longest: UInt64) = (100, 3_200)
 
     /// Whether the group has gone on without a full member that lacks this entry.
     private func goesOn(without member: NodeID, from first: LogIndex) -> Bool {
@@ -77,8 +80,7 @@ extension Replica {
     /// Whether such a member was sent the entries from this one on a short time ago.
     func wasSentInVain(_ first: LogIndex, to member: NodeID) -> Bool {
         guard let probe = fullMembers.probes[member], probe.first == first else { return false }
-        return manager.ticks < probe.tick + Self.fullPauseTicks
-            && goesOn(without: member, from: first)
+        return manager.ticks < probe.tick + probe.pause && goesOn(without: member, from: first)
     }
 
     /// Whether an append is worth sending; remembers one for such a member.
@@ -88,7 +90,11 @@ extension Replica {
             return true
         }
         if wasSentInVain(first, to: message.to) { return false }
-        fullMembers.probes[message.to] = (first, manager.ticks)
+        var pause = Self.fullPauseTicks.first
+        if let last = fullMembers.probes[message.to], last.first == first {
+            pause = min(2 * last.pause, Self.fullPauseTicks.longest)
+        }
+        fullMembers.probes[message.to] = (first, manager.ticks, pause)
         return true
     }
 }

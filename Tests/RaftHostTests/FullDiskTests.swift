@@ -65,6 +65,10 @@ import Testing
         _ = cluster.run(ticks: 30) { false }
         let repeated = cluster.appends.filter { !$0.message.entries.isEmpty }
         #expect(repeated.count <= 2)
+        // The pause grows: 10, 20, 40 and 80 seconds.
+        cluster.appends = []
+        _ = cluster.run(ticks: 1_600) { false }
+        #expect((1...4).contains(cluster.appends.count { !$0.message.entries.isEmpty }))
         old.files.setCapacity(nil)
         #expect(cluster.run { old.machines[1001]?.texts.count == 20 })
         #expect(old.manager?.diskState == .ample)
