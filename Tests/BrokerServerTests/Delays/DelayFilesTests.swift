@@ -168,4 +168,41 @@ import Testing
         try await eventually { try await needed() != first }
         try await broker.stop()
     }
+
+    @Test func `a move leaves little room to a cleaning that needs little`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let configs = ["martlet.delay.enable": "true", "cleanup.policy": "compact"]
+        try await broker.createTopic("t", configs: configs)
+        let client = try await broker.client()
+        let small = try SampleRecord.batch([SampleRecord("b")])
+        #expect(try await ServingTests.produce(client, "t", small).errorCode == 0)
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.endSegment(now: broker.unixMilliseconds)
+        }
+        try await eventually {
+            try await broker.reference.run {
+                let partition = $0.shard.table.partition("t", 0)
+                partition?.cleaning.notBefore = 0
+                return partition?.replica?.log.hasCleanedRecords == true
+            }
+        }
+        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
+        for _ in 0..<3 {
+            let batch = try SampleRecord.batch([large, SampleRecord("b")])
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        }
+        let needed = { () async throws -> LogIndex? in
+            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
+        }
+        let first = try #require(await needed())
+        try await broker.reference.run { broker in
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 4_000_000 }
+            partition?.endSegment(now: broker.unixMilliseconds)
+        }
+        try await eventually { try await needed() != first }
+        try await broker.stop()
+    }
 }
