@@ -185,6 +185,15 @@ extension MirrorLoop {
         }
     }
 
+    @Test func `a mirror with nothing to copy notes its deleted positions again`() async throws {
+        try await withMirror { _, here, lines in
+            await here.with { $0.topics[PositionTopic.name] = nil }
+            try await wait { lines.count("is made anew") == 1 }
+            try await wait { await here.values(PositionTopic.name).count >= 2 }
+            #expect(await here.values("orders") == ["a", "b"])
+        }
+    }
+
     @Test func `a failure that has passed does not count against the next one`() async throws {
         try await withMirror { there, _, lines in
             for failures in 1...3 {

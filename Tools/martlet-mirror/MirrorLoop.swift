@@ -410,6 +410,7 @@ struct MirrorLoop {
             if !endsWhenCopied, lastLook.duration(to: .now) > pauses.look {
                 // The failures have passed. The next one of an idle partition has the same offset.
                 failedAt = [:]
+                try await notes.checkPresence()
                 let now = try await topics.look(after: positions)
                 if now != found { return now }
                 await topics.forgetOthers(than: found)

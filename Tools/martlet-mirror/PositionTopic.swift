@@ -38,6 +38,12 @@ struct PositionTopic {
         _ = try await createIfMissing()
     }
 
+    /// Fails if the topic was deleted: a mirror with nothing to note would not find that out.
+    func checkPresence() async throws(KafkaClientError) {
+        let topic = try await client.describe(topics: [Self.name]).topics.first
+        if topic?.isUnknown == true { throw .unknownTopic(Self.name) }
+    }
+
     /// Creates the topic, also when somebody has deleted it; false if it is there.
     func createIfMissing() async throws(KafkaClientError) -> Bool {
         let cluster = try await client.describe(topics: [Self.name])
