@@ -247,7 +247,6 @@ extension DelayLeader {
         let free = diskBytesFree(replica)
         guard end > unneededEnd else { return max(free, Self.moveBytesMax) }
         let room = max(0, free - replica.diskBytesKept)
-        guard replica.log.hasCleanedRecords else { return room / 2 }
         let forCleaning = 2 * Int(clamping: replica.log.cleanedBytes) + Self.moveBytesMax
         return max(room / 2, room - forCleaning)
     }
