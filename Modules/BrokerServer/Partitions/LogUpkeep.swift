@@ -173,5 +173,6 @@ final class LogUpkeep {
         let pause = min(milliseconds << doublings, Self.pauseMax)
         partition.cleaning.notBefore = shard.unixMilliseconds + pause
         partition.cleaning.attempts += 1
+        partition.cleaning.neededEntry = partition.firstNeededEntry
     }
 }

@@ -18,6 +18,8 @@ struct CleaningNotes {
     var attempts = 0
     /// How many of these have ended with an error.
     var failures = 0
+    /// The first entry that had to stay at the last of these, for messages that wait there.
+    var neededEntry: LogIndex?
     /// The latest segments of nothing but notes that have ended since: their offset and bytes.
     var noteSegments: (offset: Offset, bytes: UInt64) = (-1, 0)
     /// The end and the size of the cleaned records that were measured last, or are being measured.
@@ -115,6 +117,15 @@ extension Partition {
             ? offset : nil
     }
 
+    private func shortenCleaningPause(now: Int64) {
+        // The clock may have been set back.
+        cleaning.notBefore = min(cleaning.notBefore, now + LogUpkeep.pauseMax)
+        // The messages that were in the way have left. In a long pause the disk could fill.
+        if cleaning.attempts > 1, cleaning.failures == 0, cleaning.neededEntry != firstNeededEntry {
+            (cleaning.attempts, cleaning.notBefore) = (0, 0)
+        }
+    }
+
     /// A cleaning that is due now; nil if none is.
     ///
     /// - Parameters:
@@ -126,8 +137,7 @@ extension Partition {
         now: Int64,
         agreed: Int64? = nil
     ) -> (plan: BatchCleaner.Plan, upTo: LogIndex)? {
-        // The clock may have been set back.
-        cleaning.notBefore = min(cleaning.notBefore, now + LogUpkeep.pauseMax)
+        shortenCleaningPause(now: now)
         guard let compaction, let replica, !replica.isSuspect, now >= cleaning.notBefore else {
             return nil
         }

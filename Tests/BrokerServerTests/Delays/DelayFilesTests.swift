@@ -162,10 +162,17 @@ import Testing
         }
         #expect(try await needed() == first)
         try await broker.reference.run {
-            let leader = $0.shard.table.partition("t", 0)?.delays?.leader
-            leader?.diskBytesFree = { $0.diskBytesKept + 2_000_000 }
+            let partition = $0.shard.table.partition("t", 0)
+            partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 2_000_000 }
+            // As after many cleanings that the message has held up.
+            partition?.cleaning = CleaningNotes(notBefore: .max, attempts: 6, neededEntry: first)
         }
         try await eventually { try await needed() != first }
+        try await eventually {
+            try await broker.reference.run {
+                $0.shard.table.partition("t", 0)?.replica?.log.hasCleanedRecords == true
+            }
+        }
         try await broker.stop()
     }
 
