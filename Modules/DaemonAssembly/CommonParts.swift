@@ -155,7 +155,8 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
                 // The others need a restart, which must not fail. Only it brings new credentials.
                 let changed = new.keysChanged(since: running)
                 if !live.isSuperset(of: changed) { try new.checkStart(hasCredentials: false) }
-                if new.dataDirectory == running.dataDirectory,
+                let folders = [new, running].map { $0.dataDirectory.split(separator: "/") }
+                if folders[0] == folders[1],
                     let key = changed.first(where: ["broker_id", "controller_id"].contains)
                 {
                     throw DaemonFailure(
