@@ -114,6 +114,18 @@ extension MetadataCommand {
         return (.userChanged, former.isEmpty ? .create : .alter, .user(name), text)
     }
 
+    /// One command adds a controller, replaces it, or only notes where a member is.
+    private static func words(
+        for placement: ControllerPlacement,
+        _ metadata: ClusterMetadata
+    ) -> String {
+        let known = metadata.controllerReplicas(of: placement.id).filter { $0.state != .leaving }
+        if known.isEmpty { return "Added controller \(placement.id)" }
+        return known.contains(where: placement.isOf)
+            ? "Noted that controller \(placement.id) is"
+            : "Replaced controller \(placement.id) by an empty one"
+    }
+
     private func clusterChange(_ metadata: ClusterMetadata) -> Description? {
         let text: String
         switch self {
@@ -141,7 +153,7 @@ extension MetadataCommand {
                 """
             return (.clusterChanged, .alter, .topic(partition.topic.text), text)
         case .placeController(let placement):
-            text = "Added controller \(placement.id) at \(placement.address)"
+            text = "\(Self.words(for: placement, metadata)) at \(placement.address)"
         case .removeController(let id): text = "Removed controller \(id)"
         case .releaseBroker(let run): text = "Released the number of broker \(run.broker)"
         case .decommissionBroker(let id): text = "Decommissioned broker \(id)"

@@ -59,6 +59,11 @@ public struct ControllerPlacement: Codable, Equatable, Sendable {
     /// Its address.
     public var address: String
 
+    /// Whether it is about this replica, and so makes no new one.
+    func isOf(_ replica: ControllerReplica) -> Bool {
+        replica.id == id && (replica.node == node || replica.directoryID == directoryID)
+    }
+
     /// Describes a controller.
     public init(id: ControllerID, node: NodeID?, directoryID: DirectoryID, address: String) {
         self.id = id
@@ -111,8 +116,7 @@ extension ClusterMetadata {
     mutating func place(_ placement: ControllerPlacement) -> [Effect] {
         guard !controllerReplicas.isEmpty else { return [.refused(.controllersUnknown)] }
         let known = controllerReplicas.firstIndex { replica in
-            replica.id == placement.id && replica.state != .leaving
-                && (replica.node == placement.node || replica.directoryID == placement.directoryID)
+            replica.state != .leaving && placement.isOf(replica)
         }
         if let known { return renew(known, placement) }
         // An unknown replica was removed before: nobody would send it the log.

@@ -63,6 +63,17 @@ import Testing
         #expect(cluster.apply(members([node(1), node(2)])) == [])
     }
 
+    @Test func `the audit tells a new controller from one that is replaced or stays`() {
+        let metadata = founded(3).metadata
+        let origin = CommandOrigin(requester: Requester(Principal("alice")))
+        let texts = [placement(4, 40), placement(2, 20), placement(2, 20, node: node(2))].map {
+            $0.record(in: metadata, version: 9, from: origin)?.text
+        }
+        #expect(texts[0] == "Added controller 4 at c4:9190")
+        #expect(texts[1] == "Replaced controller 2 by an empty one at c2:9190")
+        #expect(texts[2] == "Noted that controller 2 is at c2:9190")
+    }
+
     @Test func `another directory is another incarnation, and the former one has to go`() {
         var cluster = founded(3)
         cluster.apply(placement(2, 20))
