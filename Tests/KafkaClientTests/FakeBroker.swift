@@ -48,8 +48,10 @@ final class FakeBroker: Sendable {
         var clusterSettings: [String: String] = [:]
         /// So many of the next changes of settings time out.
         var settingsTimeouts = 0
-        /// The id of the topic "orders"; the others have none.
+        /// The id of the topic "orders".
         var ordersID = ShareGroup.topicID
+        /// The ids of other topics; without an entry they have none.
+        var otherIDs: [String: UniqueID] = [:]
         var nextProducerID: Int64 = 1000
         var requests: [ApiKey: Int] = [:]
         /// Whether a connection has ended with an error, as after a reset.

@@ -240,7 +240,7 @@ final class FakeConnection: ChannelInboundHandler {
         let names = request.topics.map { $0.map { $0.name ?? "" } } ?? Array(state.topics.keys)
         for name in names {
             var topic = MetadataResponse.MetadataResponseTopic()
-            if name == "orders" { topic.topicId = state.ordersID }
+            topic.topicId = name == "orders" ? state.ordersID : state.otherIDs[name] ?? .zero
             topic.name = name
             if state.hiddenTopics.contains(name) {
                 topic.errorCode = KafkaError.topicAuthorizationFailed.rawValue

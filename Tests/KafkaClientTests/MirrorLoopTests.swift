@@ -55,6 +55,7 @@ extension MirrorLoop {
             state.clusterID = "other"
             state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
         }
+        await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1) }
         try await ClusterClientTests.send(["a", "b"], over: source)
         let lines = Lines()
         let mirror = Task {
@@ -190,6 +191,17 @@ extension MirrorLoop {
             await here.with { $0.topics[PositionTopic.name] = nil }
             try await wait { lines.count("is made anew") == 1 }
             try await wait { await here.values(PositionTopic.name).count >= 2 }
+            #expect(await here.values("orders") == ["a", "b"])
+        }
+    }
+
+    @Test func `a mirror notes its positions again in a topic that another has made`() async throws
+    {
+        try await withMirror { _, here, lines in
+            let before = await here.values(PositionTopic.name).count
+            await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 2) }
+            try await wait { lines.count("is made anew") == 1 }
+            try await wait { await here.values(PositionTopic.name).count >= before + 2 }
             #expect(await here.values("orders") == ["a", "b"])
         }
     }

@@ -27,7 +27,7 @@ struct MirrorLoop {
     private var topics: MirroredTopics
     private var groups: MirroredGroups?
     private let endsWhenCopied: Bool
-    private let notes: PositionTopic
+    private var notes: PositionTopic
     /// How far each partition is, as far as it is certain.
     private var positions: [PartitionName: CopyPosition]
     /// What of that is written in the topic of positions.

@@ -18,6 +18,8 @@ struct PositionTopic {
     private let client: ClusterClient
     /// The source, since a cluster may have several mirrors.
     private let sourceID: String
+    /// The id of the topic that has this mirror's notes; zero if it is not known.
+    private var id = UniqueID.zero
 
     private init(existingIn client: ClusterClient, sourceID: String) {
         self.client = client
@@ -40,14 +42,25 @@ struct PositionTopic {
 
     /// Fails if the topic was deleted: a mirror with nothing to note would not find that out.
     func checkPresence() async throws(KafkaClientError) {
-        let topic = try await client.describe(topics: [Self.name]).topics.first
-        if topic?.isUnknown == true { throw .unknownTopic(Self.name) }
+        guard let topic = try await client.describe(topics: [Self.name]).topics.first else {
+            return
+        }
+        if topic.isUnknown || isAnother(topic) { throw .unknownTopic(Self.name) }
     }
 
-    /// Creates the topic, also when somebody has deleted it; false if it is there.
-    func createIfMissing() async throws(KafkaClientError) -> Bool {
+    /// Whether the topic was made anew, as by a mirror from another source that missed it first.
+    private func isAnother(_ topic: TopicDescription) -> Bool {
+        id != .zero && topic.id != .zero && topic.id != id
+    }
+
+    /// Creates the topic, also when somebody has deleted it; false if the same one is still there.
+    mutating func createIfMissing() async throws(KafkaClientError) -> Bool {
         let cluster = try await client.describe(topics: [Self.name])
-        guard cluster.topics.first?.isUnknown ?? true else { return false }
+        if let present = cluster.topics.first, !present.isUnknown {
+            let isNew = isAnother(present)
+            if present.id != .zero { id = present.id }
+            return isNew
+        }
         let topic = NewTopic(
             name: Self.name,
             partitions: 1,
@@ -56,7 +69,9 @@ struct PositionTopic {
         )
         let outcome = try await client.create(topic, orFitTo: cluster.brokers.count) { _ in }
         switch outcome?.error {
-        case nil, .refused(.topicAlreadyExists, _): return true
+        case nil, .refused(.topicAlreadyExists, _):
+            id = try await client.describe(created: [Self.name]).first?.id ?? .zero
+            return true
         case let error?: throw error
         }
     }
