@@ -240,14 +240,14 @@ extension DelayLeader {
     /// How many bytes may still be moved out of the segments before an entry.
     ///
     /// Unneeded segments give their room back at once, and for one step there is the reserve. Other
-    /// segments are freed only by a cleaning, so it is left twice as much as the last one wrote,
-    /// and half of the room at most. More would stop cleanings that fit, and fill the disk.
+    /// segments are freed only by a cleaning, so it is left as much as the last one wrote, and
+    /// half of the room at most. To ask for more would stop cleanings that fit, and fill the disk.
     private func roomForMove(before end: LogIndex) -> Int {
         guard let replica = partition.replica else { return 0 }
         let free = diskBytesFree(replica)
         guard end > unneededEnd else { return max(free, Self.moveBytesMax) }
         let room = max(0, free - replica.diskBytesKept)
-        let forCleaning = 2 * Int(clamping: replica.log.cleanedBytes) + Self.moveBytesMax
+        let forCleaning = Int(clamping: replica.log.cleanedBytes) + Self.moveBytesMax
         return max(room / 2, room - forCleaning)
     }
 

@@ -181,8 +181,8 @@ import Testing
         let configs = ["martlet.delay.enable": "true", "cleanup.policy": "compact"]
         try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
-        let small = try SampleRecord.batch([SampleRecord("b")])
-        #expect(try await ServingTests.produce(client, "t", small).errorCode == 0)
+        let kept = try SampleRecord.batch([SampleRecord(String(repeating: "k", count: 800_000))])
+        #expect(try await ServingTests.produce(client, "t", kept).errorCode == 0)
         try await broker.reference.run { broker in
             (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
             let partition = broker.shard.table.partition("t", 0)
@@ -206,7 +206,7 @@ import Testing
         let first = try #require(await needed())
         try await broker.reference.run { broker in
             let partition = broker.shard.table.partition("t", 0)
-            partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 4_000_000 }
+            partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 4_500_000 }
             partition?.endSegment(now: broker.unixMilliseconds)
         }
         try await eventually { try await needed() != first }
