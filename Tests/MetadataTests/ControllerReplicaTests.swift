@@ -69,9 +69,9 @@ import Testing
         let texts = [placement(4, 40), placement(2, 20), placement(2, 20, node: node(2))].map {
             $0.record(in: metadata, version: 9, from: origin)?.text
         }
-        #expect(texts[0] == "Added controller 4 at c4:9190")
-        #expect(texts[1] == "Replaced controller 2 by an empty one at c2:9190")
-        #expect(texts[2] == "Noted that controller 2 is at c2:9190")
+        #expect(texts[0] == "Added controller 4 at c4:9190 (User:alice)")
+        #expect(texts[1] == "Replaced controller 2 by an empty one at c2:9190 (User:alice)")
+        #expect(texts[2] == "Noted that controller 2 is at c2:9190 (User:alice)")
     }
 
     @Test func `another directory is another incarnation, and the former one has to go`() {
