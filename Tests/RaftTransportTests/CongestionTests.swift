@@ -54,9 +54,7 @@ import Testing
             options.catchUpBytesMax = 1 << 20
             options.silenceMax = .seconds(60)
         }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         #expect(try await first.on { $0.transport.takesCatchUp(to: 2) })
         try await eventually("the lane for catching up is full") {
             try await first.on { parts in
@@ -89,9 +87,7 @@ import Testing
             options.catchUpBytesMax = 4 << 20
             options.silenceMax = .seconds(600)
         }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         try await eventually("the lane takes no more") {
             try await first.on { parts in
                 var message = try Self.newAppend()
@@ -108,9 +104,7 @@ import Testing
     @Test func `a peer that does not read is no slow network`() async throws {
         let (server, _) = try await Self.server(reading: .catchUp)
         let first = try await Node(1) { $0.silenceMax = .seconds(600) }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         try await eventually("much waits, but not for the network") {
             try await first.on { parts in
                 guard parts.transport.queuedBytes(of: 2) < 2 << 20 else {
@@ -133,9 +127,7 @@ import Testing
             options.silenceMax = .seconds(600)
             options.congestionTime = .seconds(600)
         }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         try await eventually("a round of heartbeats has passed") {
             try await first.on { parts in
                 var message = try Self.newAppend()
@@ -163,9 +155,7 @@ import Testing
     @Test func `entries that still wait are not queued again`() async throws {
         let (server, _) = try await Self.server(reading: .catchUp)
         let first = try await Node(1) { $0.silenceMax = .seconds(600) }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         try await eventually("much waits") {
             try await first.on { parts in
                 var message = try Self.newAppend()
@@ -200,9 +190,7 @@ import Testing
             options.silenceMax = .seconds(600)
             options.congestionBytes = .max
         }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         try await eventually("a repeat is left out") {
             try await first.on { parts in
                 var probe = try Self.newAppend(bytes: 20_000)
@@ -224,9 +212,7 @@ import Testing
     @Test func `many repeats in one turn do not fill an empty queue`() async throws {
         let (server, _) = try await Self.server(reading: .catchUp)
         let first = try await Node(1) { $0.silenceMax = .seconds(600) }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         // So a leader takes the answers to heartbeats that have waited together.
         let queued = try await first.on { parts in
             var probe = try Self.newAppend()
@@ -243,9 +229,7 @@ import Testing
         let (server, passed) = try await Self.server(reading: .live)
         let registry = MetricsRegistry()
         let first = try await Node(1) { $0.metrics = registry }
-        let port = try #require(server.localAddress?.port)
-        try await first.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
-        let (from, to) = (first.node(), NodeID(owner: 2, incarnation: 1))
+        let (from, to) = try await Self.point(first, at: server)
         for count in [1, 200] {
             try await first.on { parts in
                 for _ in 0..<count {
@@ -296,6 +280,16 @@ import Testing
     private static func newAppend(bytes: Int = 200_000) throws -> Message {
         let index = lastIndex.add(1, ordering: .relaxed).newValue
         return Messages.append([try Messages.batchPayload(bytes: bytes)], index: LogIndex(index))
+    }
+
+    /// Makes a server the peer 2 of a node; gives a replica of each.
+    private static func point(
+        _ node: Node,
+        at server: any Channel
+    ) async throws -> (from: NodeID, to: NodeID) {
+        let port = try #require(server.localAddress?.port)
+        try await node.on { $0.book.addresses[2] = "127.0.0.1:\(port)" }
+        return (node.node(), NodeID(owner: 2, incarnation: 1))
     }
 
     /// A peer that counts the bytes of one lane, and reads nothing of the other one.

@@ -59,16 +59,13 @@ import Testing
         let waiting = SampleRecord(String(repeating: "a", count: 4_000), ["martlet-delay": "1h"])
         let batch = try SampleRecord.batch([waiting, plain])
         #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
-        let needed = { () async throws -> LogIndex? in
-            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
-        }
-        let first = try #require(await needed())
+        let first = try #require(await Self.needed(broker))
         try await broker.reference.run { broker in
             (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
             broker.shard.table.partition("t", 0)?.endSegment(now: broker.unixMilliseconds)
         }
-        try await eventually { try await needed() != first }
-        let index = try #require(await needed())
+        try await eventually { try await Self.needed(broker) != first }
+        let index = try #require(await Self.needed(broker))
         _ = try await ServingTests.produce(client, "t", SampleRecord.batch([plain]))
         try await broker.reference.run {
             $0.shard.table.partition("t", 0)?.endSegment(now: $0.unixMilliseconds)
@@ -88,7 +85,7 @@ import Testing
         typealias Response = ListDelayedMessagesResponse
         _ = try await client.call(.listDelayedMessages, 0, request, Response.self)
         _ = try await ServingTests.produce(client, "t", SampleRecord.batch([plain]))
-        #expect(try await needed() == index)
+        #expect(try await Self.needed(broker) == index)
         let eager = [
             ConfigEntry("cleanup.policy", "compact"), ConfigEntry("min.cleanable.dirty.ratio", "0"),
         ]
@@ -102,7 +99,7 @@ import Testing
                 return (partition?.replica?.log.firstIndex ?? 0) > index
             }
         }
-        #expect(try await needed() != nil)
+        #expect(try await Self.needed(broker) != nil)
         try await broker.stop()
     }
 
@@ -111,15 +108,8 @@ import Testing
         let configs = ["martlet.delay.enable": "true"]
         try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
-        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
-        for _ in 0..<3 {
-            let batch = try SampleRecord.batch([large, SampleRecord("b")])
-            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
-        }
-        let needed = { () async throws -> LogIndex? in
-            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
-        }
-        let first = try #require(await needed())
+        try await Self.holdLargeMessages(3, through: client)
+        let first = try #require(await Self.needed(broker))
         try await broker.reference.run { broker in
             let partition = broker.shard.table.partition("t", 0)
             partition?.delays?.leader?.diskBytesFree = { _ in 0 }
@@ -130,11 +120,11 @@ import Testing
             try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
                 == [.unmovedMessages(topic: "t", partition: 0)]
         }
-        #expect(try await needed() == first)
+        #expect(try await Self.needed(broker) == first)
         try await broker.reference.run {
             $0.shard.table.partition("t", 0)?.delays?.leader?.diskBytesFree = { _ in .max }
         }
-        try await eventually { try await needed() != first }
+        try await eventually { try await Self.needed(broker) != first }
         try await broker.stop()
     }
 
@@ -143,13 +133,8 @@ import Testing
         let configs = ["martlet.delay.enable": "true", "cleanup.policy": "compact"]
         try await broker.createTopic("t", configs: configs)
         let client = try await broker.client()
-        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
-        let batch = try SampleRecord.batch([large, SampleRecord("b")])
-        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
-        let needed = { () async throws -> LogIndex? in
-            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
-        }
-        let first = try #require(await needed())
+        try await Self.holdLargeMessages(1, through: client)
+        let first = try #require(await Self.needed(broker))
         try await broker.reference.run { broker in
             (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
             let partition = broker.shard.table.partition("t", 0)
@@ -160,14 +145,14 @@ import Testing
             try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
                 == [.unmovedMessages(topic: "t", partition: 0)]
         }
-        #expect(try await needed() == first)
+        #expect(try await Self.needed(broker) == first)
         try await broker.reference.run {
             let partition = $0.shard.table.partition("t", 0)
             partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 2_000_000 }
             // As after many cleanings that the message has held up.
             partition?.cleaning = CleaningNotes(notBefore: .max, attempts: 6, neededEntry: first)
         }
-        try await eventually { try await needed() != first }
+        try await eventually { try await Self.needed(broker) != first }
         try await eventually {
             try await broker.reference.run {
                 $0.shard.table.partition("t", 0)?.replica?.log.hasCleanedRecords == true
@@ -195,21 +180,28 @@ import Testing
                 return partition?.replica?.log.hasCleanedRecords == true
             }
         }
-        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
-        for _ in 0..<3 {
-            let batch = try SampleRecord.batch([large, SampleRecord("b")])
-            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
-        }
-        let needed = { () async throws -> LogIndex? in
-            try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
-        }
-        let first = try #require(await needed())
+        try await Self.holdLargeMessages(3, through: client)
+        let first = try #require(await Self.needed(broker))
         try await broker.reference.run { broker in
             let partition = broker.shard.table.partition("t", 0)
             partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 4_500_000 }
             partition?.endSegment(now: broker.unixMilliseconds)
         }
-        try await eventually { try await needed() != first }
+        try await eventually { try await Self.needed(broker) != first }
         try await broker.stop()
+    }
+
+    /// Writes delayed messages of 800 kB to the topic "t", each with a plain record.
+    private static func holdLargeMessages(_ count: Int, through client: TestClient) async throws {
+        let large = SampleRecord(String(repeating: "a", count: 800_000), ["martlet-delay": "1h"])
+        for _ in 0..<count {
+            let batch = try SampleRecord.batch([large, SampleRecord("b")])
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        }
+    }
+
+    /// The first entry of the topic "t" that has to stay for its messages.
+    private static func needed(_ broker: TestBroker) async throws -> LogIndex? {
+        try await broker.reference.run { $0.shard.table.partition("t", 0)?.firstNeededEntry }
     }
 }
