@@ -44,6 +44,7 @@ def browser(binaries, home, promise, partitions):
         messages(cluster, chromium, promise)
         transactions(cluster, chromium, promise)
         created_again(cluster, chromium, promise)
+        burst(cluster, chromium, promise)
         double_click(cluster, chromium, promise)
         left_out(cluster, chromium, promise)
         hostile(cluster, chromium, promise)
@@ -115,6 +116,21 @@ def created_again(cluster, chromium, promise):
     is_new = "later 0" in text and "former" not in text
     promise("a topic that is created again shows only its own messages", "2 messages", is_new)
     cluster.must("topic", "delete", "again", "--yes", *cluster.options)
+
+
+def burst(cluster, chromium, promise):
+    cluster.create("burst", 2)
+    write(cluster, "burst", {"value": "quiet", "partition": 1})
+    chromium.open(page("messages", topic="burst"), "quiet")
+    chromium.press("Pause")
+    write(cluster, "burst", *({"value": f"loud {n}", "partition": 0} for n in range(70)))
+    chromium.press("Go on")
+    chromium.shows("loud 69")
+    chromium.press("Older messages")
+    chromium.shows("loud 0")
+    is_whole = "71 messages" in chromium.text()
+    promise("after a burst in one partition, older pages have the others, too", is_whole, is_whole)
+    cluster.must("topic", "delete", "burst", "--yes", *cluster.options)
 
 
 def double_click(cluster, chromium, promise):

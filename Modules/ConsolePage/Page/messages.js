@@ -20,6 +20,11 @@ const partitionField = (placeholder, value) =>
 const lasting = (gaps) => gaps.filter((gap) => !/^(No leader|Partition \d+ cannot)/.test(gap));
 const joined = (old, fresh) => [...new Set([...old.slice(0, 13), ...fresh])];
 
+/** One cursor of several, such as `0:17,1:4`; for each partition the last one counts. */
+const overlaid = (...cursors) => [...new Map(cursors.filter(Boolean)
+  .flatMap((cursor) => cursor.split(","))
+  .map((place) => [parseInt(place), place])).values()].join();
+
 export class MessagesView extends View {
   interval = 2000;
   #isLive = true;
@@ -58,7 +63,10 @@ export class MessagesView extends View {
     // A leader has just gone: the same is asked again.
     if (fresh.next && fresh.gaps.length && !fresh.records_read) return { ...old, gaps };
     // More has come than a page holds: the list begins anew, so that it has no holes.
-    if (fresh.next && !this.parameters.search) return fresh;
+    // Its cursor lacks the partitions that have no further new messages, but these have old ones.
+    if (fresh.next && !this.parameters.search) {
+      return { ...fresh, next: overlaid(old.ends, fresh.next) };
+    }
     const messages = [...fresh.messages, ...old.messages];
     return {
       ...old, messages: messages.slice(0, ROWS_MAX), ends: fresh.ends, gaps,
