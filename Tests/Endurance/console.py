@@ -45,6 +45,7 @@ def browser(binaries, home, promise, partitions):
         transactions(cluster, chromium, promise)
         created_again(cluster, chromium, promise)
         burst(cluster, chromium, promise)
+        long_list(cluster, chromium, promise)
         double_click(cluster, chromium, promise)
         left_out(cluster, chromium, promise)
         hostile(cluster, chromium, promise)
@@ -131,6 +132,21 @@ def burst(cluster, chromium, promise):
     is_whole = "71 messages" in chromium.text()
     promise("after a burst in one partition, older pages have the others, too", is_whole, is_whole)
     cluster.must("topic", "delete", "burst", "--yes", *cluster.options)
+
+
+def long_list(cluster, chromium, promise):
+    cluster.create("long", 2)
+    chromium.open(page("messages", topic="long"), "0 messages")
+    for start in range(0, 528, 48):
+        write(cluster, "long", *({"value": f"<{n}>", "partition": n % 2} for n in range(start, start + 48)))
+        chromium.shows(f"<{start + 46}>", f"<{start + 47}>")
+    chromium.shows("500 messages", "Older messages")
+    chromium.press("Older messages")
+    chromium.shows("<0>", "<1>")
+    text = chromium.text()
+    wrong = [n for n in range(400) if text.count(f"<{n}>") != 1]
+    promise("what a live list has pushed out is on its next page", wrong or "each once", not wrong)
+    cluster.must("topic", "delete", "long", "--yes", *cluster.options)
 
 
 def double_click(cluster, chromium, promise):

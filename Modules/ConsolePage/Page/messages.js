@@ -68,9 +68,12 @@ export class MessagesView extends View {
       return { ...fresh, next: overlaid(old.ends, fresh.next) };
     }
     const messages = [...fresh.messages, ...old.messages];
+    // What is pushed out of the list belongs to the next page.
+    const pushedOut = messages.slice(ROWS_MAX).reverse()
+      .map(({ partition, offset }) => `${partition}:${offset + 1}`);
     return {
       ...old, messages: messages.slice(0, ROWS_MAX), ends: fresh.ends, gaps,
-      next: messages.length > ROWS_MAX ? null : old.next,
+      next: overlaid(old.next, ...pushedOut) || null,
       records_read: old.records_read + fresh.records_read,
       skipped: (old.skipped ?? 0) + fresh.offsets_left,
     };
