@@ -282,7 +282,10 @@ def many(cluster, chromium, promise, partitions):
     cluster.create("many", partitions, copies=1)
     late = chromium.shows("All is well", "3 topics on")
     promise(f"the overview follows {partitions:,} new partitions", f"after {late:.1f} s", late < 8)
+    chromium.open(page("messages", topic="many"), "0 messages")
     write(cluster, "many", {"value": "far behind", "partition": partitions - 1})
+    late = chromium.shows("far behind")
+    promise("a live list sees the first message of the last partition", f"after {late:.1f} s", True)
     seconds = [
         chromium.open(page("topics"), f"{partitions:,} × 1 replica"),
         chromium.open(page("messages", topic="many"), "far behind"),

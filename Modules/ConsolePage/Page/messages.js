@@ -8,6 +8,8 @@ import { empty, View } from "./view.js";
 import { count, lastArgument, number, sentence } from "./words.js";
 
 const ROWS_MAX = 500;
+/** So many partitions does the broker read together. */
+const PARTITIONS_MAX = 100;
 const STARTS = {
   newest: "Newest first", oldest: "Oldest first", offset: "From offset", time: "From time",
 };
@@ -48,7 +50,10 @@ export class MessagesView extends View {
     const isPartial = old?.partitions_silent > 0;
     // Only reading a message again tells how its transaction has ended.
     const hasOpen = this.#isNewest && old?.messages.some((one) => one.transaction === "open");
-    const readsAgain = (isPartial || hasOpen) && this.#isLive && !this.parameters.search;
+    // Empty partitions fill the places that are left, and a message may come to any other one.
+    const hasRoom = this.#isNewest && old?.partitions_read >= PARTITIONS_MAX
+      && /:0(,|$)/.test(old.ends);
+    const readsAgain = (isPartial || hasOpen || hasRoom) && this.#isLive && !this.parameters.search;
     // Older pages have pushed the newest messages out: new ones would stand above a hole.
     const hasHole = old?.isCut && this.#isNewest && this.#isLive;
     if (!old || old.isOutdated || readsAgain || hasHole) {
@@ -199,7 +204,7 @@ export class MessagesView extends View {
       new Blob(messages.map((message) => `${JSON.stringify(message)}\n`)), `${topic}.jsonl`);
     const account = [
       count(messages.length, "message"), search && `found among ${number(read)}`,
-      partitions >= 100 && "in 100 partitions, the most at a time",
+      partitions >= PARTITIONS_MAX && `in ${PARTITIONS_MAX} partitions, the most at a time`,
       skipped > 0 && `(${number(skipped)} came too fast to be searched)`,
     ].filter(Boolean).join(" ");
     const nothing = gaps.length ? "No messages could be read" : "No messages here yet";
