@@ -50,6 +50,7 @@ def browser(binaries, home, promise, partitions):
         left_out(cluster, chromium, promise)
         hostile(cluster, chromium, promise)
         login(cluster, chromium, promise)
+        unheard_logout(cluster, chromium, promise)
         kills(cluster, chromium, promise)
         leaderless(cluster, chromium, promise)
         many(cluster, chromium, promise, partitions)
@@ -228,10 +229,21 @@ def hostile(cluster, chromium, promise):
     promise("charts are read by keyboard, and it can be dark", f"{tip}; {colour}", colour == "rgb(16, 18, 24)")
 
 
-def login(cluster, chromium, promise):
+def set_password(cluster):
     kind = kafka.ScramCredentialInfo(kafka.ScramMechanism.SCRAM_SHA_512, 4096)
     admin = kafka.AdminClient(cluster.client, logger=QUIET)
     admin.alter_user_scram_credentials([kafka.UserScramCredentialUpsertion("ann", kind, b"secret")])["ann"].result()
+
+
+def log_in(chromium, address, *texts):
+    chromium.open(address, "Password")
+    chromium.type("[name=user]", "ann")
+    chromium.type("[name=password]", "secret" + ENTER)
+    chromium.shows("ann at broker 2", *texts)
+
+
+def login(cluster, chromium, promise):
+    set_password(cluster)
     chromium.open(page("topics", "broker2"), "Log in")
     chromium.type("[name=user]", "ann")
     chromium.type("[name=password]", "secre" + ENTER)
@@ -243,6 +255,19 @@ def login(cluster, chromium, promise):
     chromium.press("Log out")
     chromium.shows("Password")
     promise("a visitor logs in and out", "ann", "orders" not in chromium.text())
+
+
+def unheard_logout(cluster, chromium, promise):
+    log_in(chromium, page("groups", "broker2"))
+    chromium.devtools("Network.enable")
+    chromium.devtools("Network.setBlockedURLs", urls=["*/api/*"])
+    chromium.press("Log out")
+    until("the page is left", lambda: "Groups" not in chromium.value("document.querySelector('main').innerText"))
+    chromium.devtools("Network.setBlockedURLs", urls=[])
+    chromium.call("/refresh")
+    chromium.shows("broker 2")
+    is_out = "Password" in chromium.text()
+    promise("a logout counts even if the broker is not reached", is_out, is_out)
 
 
 def kills(cluster, chromium, promise):

@@ -48,7 +48,7 @@ export async function get(path, parameters = {}, age = 0) {
 /** The same, for what a page can do without. */
 export const optional = (...asked) => get(...asked).catch(() => null);
 
-/** Asks who the visitor is (GET), logs in (POST) or out (DELETE). */
+/** Asks who the visitor is (GET), or logs in (POST). */
 export async function askSession(method = "GET", credentials = undefined) {
   // The page's token is another one after a restart of the broker.
   if (method === "POST") await askSession();
@@ -57,4 +57,12 @@ export async function askSession(method = "GET", credentials = undefined) {
   if (session.is_logged_in) sessionStorage.setItem("token", session.token);
   else sessionStorage.removeItem("token");
   if (method !== "GET") recent.clear();
+}
+
+/** Forgets the login at once: who walks away must not depend on an answer of the broker. */
+export function logOut() {
+  request("DELETE", "session").catch(() => null);
+  Object.assign(session, { is_logged_in: false, user: null, token: null });
+  sessionStorage.removeItem("token");
+  recent.clear();
 }

@@ -1,6 +1,6 @@
 // Shows the page that the address names, and the login where there is one.
 
-import { askSession, session } from "./api.js";
+import { askSession, logOut, session } from "./api.js";
 import { h, patch, visible } from "./dom.js";
 import "./groups.js";
 import "./messages.js";
@@ -38,7 +38,10 @@ function drawTools() {
     }),
     button(isDark ? "Light" : "Dark", () =>
       localStorage.setItem("theme", root.dataset.theme = isDark ? "light" : "dark")),
-    session.is_logged_in && button("Log out", () => askSession("DELETE").then(show, start)));
+    session.is_logged_in && button("Log out", () => {
+      logOut();
+      show();
+    }));
 }
 
 function loginForm() {
