@@ -5,6 +5,7 @@ import os
 import pathlib
 import time
 import urllib.parse
+import urllib.request
 
 from chromium import ENTER, LEFT, Chromium
 from cluster import BROKERS, HTTP, QUIET, Cluster, median, until
@@ -31,7 +32,7 @@ def write(cluster, topic, *records):
 def browser(binaries, home, promise, partitions):
     """Every page in Chromium: hostile names, a phone, a login, killed brokers, many partitions."""
     with Cluster(binaries, home, **SMALL) as cluster, Chromium() as chromium:
-        cluster.change("^  produce: false", "  produce: true", "broker1")
+        cluster.change("^  produce: false", "  produce: true", "broker1", "broker2")
         # Visitors of broker 2 log in.
         cluster.change("^  listener: auto", "  listener: client", "broker1", "broker3")
         for number, name in enumerate(BROKERS):
@@ -51,6 +52,7 @@ def browser(binaries, home, promise, partitions):
         hostile(cluster, chromium, promise)
         login(cluster, chromium, promise)
         unheard_logout(cluster, chromium, promise)
+        ended_session(cluster, chromium, promise)
         kills(cluster, chromium, promise)
         leaderless(cluster, chromium, promise)
         many(cluster, chromium, promise, partitions)
@@ -268,6 +270,21 @@ def unheard_logout(cluster, chromium, promise):
     chromium.shows("broker 2")
     is_out = "Password" in chromium.text()
     promise("a logout counts even if the broker is not reached", is_out, is_out)
+
+
+def ended_session(cluster, chromium, promise):
+    # This list asks the broker nothing more, so only the write finds that the session has ended.
+    cluster.create("ended")
+    log_in(chromium, page("messages", "broker2", topic="ended", start="oldest"), "0 messages")
+    token = chromium.value("sessionStorage.token")
+    headers = {"authorization": f"Bearer {token}"}
+    address = f"http://127.0.0.1:{HTTP['broker2']}/api/v1/session"
+    urllib.request.urlopen(urllib.request.Request(address, headers=headers, method="DELETE")).close()
+    chromium.press("Write a message")
+    chromium.type("[name=key]", "too late" + ENTER)
+    seconds = chromium.shows("Password")
+    promise("a write after the end of a session leads to the login", f"after {seconds:.1f} s", True)
+    cluster.must("topic", "delete", "ended", "--yes", *cluster.options)
 
 
 def kills(cluster, chromium, promise):

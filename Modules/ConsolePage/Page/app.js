@@ -101,7 +101,9 @@ addEventListener("hashchange", () => {
   main.focus({ preventScroll: true });
 });
 addEventListener("loggedout", () => {
-  if (needsLogin()) return;
+  // Several requests of a page may be refused together.
+  if (!(main.firstChild instanceof View)) return;
+  main.replaceChildren();
   session.is_logged_in = false;
   start();
 });
