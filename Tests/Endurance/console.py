@@ -29,15 +29,19 @@ def write(cluster, topic, *records):
     until(f"{topic} is written", lambda: producer.flush(1) == 0)
 
 
+def add_login_listeners(cluster):
+    for number, name in enumerate(BROKERS):
+        listener = f"  login:\n    address: 127.0.0.1:{29292 + number}\n    sasl: [SCRAM-SHA-512]"
+        cluster.change("^# client_listeners:", f"client_listeners:\n{listener}", name)
+
+
 def browser(binaries, home, promise, partitions):
     """Every page in Chromium: hostile names, a phone, a login, killed brokers, many partitions."""
     with Cluster(binaries, home, **SMALL) as cluster, Chromium() as chromium:
         cluster.change("^  produce: false", "  produce: true", "broker1", "broker2")
         # Visitors of broker 2 log in.
         cluster.change("^  listener: auto", "  listener: client", "broker1", "broker3")
-        for number, name in enumerate(BROKERS):
-            listener = f"  login:\n    address: 127.0.0.1:{29292 + number}\n    sasl: [SCRAM-SHA-512]"
-            cluster.change("^# client_listeners:", f"client_listeners:\n{listener}", name)
+        add_login_listeners(cluster)
         cluster.start()
         chromium.open(page(), "All is well", "No topics to show yet")
         cluster.create("orders", 3)
@@ -58,6 +62,8 @@ def browser(binaries, home, promise, partitions):
         many(cluster, chromium, promise, partitions)
         errors = chromium.errors()
         promise("no script fails, and the policy refuses nothing", errors or "none", not errors)
+    with Cluster(binaries, home / "rights", **SMALL) as cluster, Chromium() as chromium:
+        few_rights(cluster, chromium, promise)
 
 
 def messages(cluster, chromium, promise):
@@ -285,6 +291,22 @@ def ended_session(cluster, chromium, promise):
     seconds = chromium.shows("Password")
     promise("a write after the end of a session leads to the login", f"after {seconds:.1f} s", True)
     cluster.must("topic", "delete", "ended", "--yes", *cluster.options)
+
+
+def few_rights(cluster, chromium, promise):
+    cluster.change("^authorization: .*", "authorization: true", *BROKERS)
+    cluster.change("^super_users: .*", 'super_users: ["User:ANONYMOUS"]', *BROKERS)
+    add_login_listeners(cluster)
+    cluster.start()
+    cluster.create("orders")
+    write(cluster, "orders", {"value": "not to be read"})
+    set_password(cluster)
+    cluster.must("acl", "allow", "ann", "--operation", "write", "--on", "topic:orders", *cluster.options)
+    log_in(chromium, page("messages", "broker2", topic="orders"), "Write a message")
+    chromium.press("Write a message")
+    chromium.type("[name=key]", "only written" + ENTER)
+    chromium.shows("Written to partition 0")
+    promise("who may write but not read can write", "1 message", True)
 
 
 def kills(cluster, chromium, promise):

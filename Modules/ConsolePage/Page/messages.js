@@ -196,7 +196,14 @@ export class MessagesView extends View {
             this.#notice && h("p.banner", { class: this.#notice[0] }, this.#notice[1]))));
   }
 
-  renderWithout() { return [topicHeading(this.parameters.topic, "messages"), this.#searchForm()]; }
+  renderWithout() {
+    // Who may not read may still have the right to write.
+    const mayWrite = this.error.status === 403 && session.writers === "entitled";
+    return [
+      topicHeading(this.parameters.topic, "messages"), this.#searchForm(),
+      mayWrite && this.#writeForm(),
+    ];
+  }
 
   render({ messages, next, gaps, skipped, records_read: read, partitions_read: partitions }) {
     const { topic, search } = this.parameters;
