@@ -307,6 +307,9 @@ def few_rights(cluster, chromium, promise):
     chromium.type("[name=key]", "only written" + ENTER)
     chromium.shows("Written to partition 0")
     promise("who may write but not read can write", "1 message", True)
+    chromium.open(page("", "broker2"), "You see a part of the cluster")
+    alarms = [text for text in ("No leading controller", "Nothing measured") if text in chromium.text()]
+    promise("what a visitor may not see is not called missing", alarms or "no alarm", not alarms)
 
 
 def kills(cluster, chromium, promise):

@@ -60,6 +60,8 @@ class TimeChart extends Picture {
   render({ title, start, step, lines }) {
     const length = lines[0]?.values.length ?? 0;
     const firsts = lines.map(({ values }) => values.findIndex((value) => value != null));
+    // The history is forbidden, or has not come.
+    if (start == null) return h("div.plot.blank", "No history to show");
     if (!firsts.some((first) => first >= 0)) return h("div.plot.blank", "Nothing measured yet");
     // A young cluster fills the chart, too.
     const skipped = Math.max(0, Math.min(length - 20, ...firsts.filter((first) => first >= 0)));

@@ -66,13 +66,16 @@ class ClusterMap extends Picture {
   disconnectedCallback() { this.#resizes.disconnect(); }
 
   draw() {
-    const { brokers, controllers, moves, move_count: moveCount } = this.model;
+    const { brokers, controllers, moves, move_count: moveCount, judgement } = this.model;
+    // Who sees only a part of the cluster has not asked for them.
+    const absent = judgement.state === "unknown" ? "The controllers are not shown"
+      : "No leading controller is known";
     const most = Math.max(1, ...brokers.map((broker) => broker.replicas));
     const perSquare = [1, 2, 5, 10, 20, 50, 100, 200, 500].find((n) => most / n <= SQUARES_MAX)
       ?? Math.ceil(most / SQUARES_MAX);
     patch(this.#nodes,
       h("ul.controllers", { "aria-label": "Controllers" }, controllers.length
-        ? controllers.map(controllerNode) : h("li.pill", "No leading controller is known")),
+        ? controllers.map(controllerNode) : h("li.pill", absent)),
       h("ul.brokers", { "aria-label": "Brokers" }, brokers.map((b) => brokerNode(b, perSquare))),
       legend([
         ["leader", "leader"], ["follower", "follower"], ["behind", "behind"],
