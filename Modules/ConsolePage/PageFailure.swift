@@ -19,9 +19,21 @@ struct PageFailure: Error, Equatable {
     init(_ error: any Error) {
         switch error {
         case let failure as PageFailure: self = failure
-        case let error as KafkaClientError: self.init(Self.status(of: error), error.description)
+        case let error as KafkaClientError: self.init(Self.status(of: error), Self.text(of: error))
         default: self.init(503, "\(error)")
         }
+    }
+
+    /// Puts a refused right into words where the broker has sent only a code.
+    private static func text(of error: KafkaClientError) -> String {
+        let resource: String
+        switch error {
+        case .refused(.topicAuthorizationFailed, nil): resource = "the topic"
+        case .refused(.groupAuthorizationFailed, nil): resource = "the group"
+        case .refused(.clusterAuthorizationFailed, nil): resource = "the cluster"
+        default: return error.description
+        }
+        return "this needs a right on \(resource) that you do not have"
     }
 
     private static func status(of error: KafkaClientError) -> Int {

@@ -1,5 +1,6 @@
 import Console
 import KafkaClient
+import KafkaProtocol
 import Model
 import NIOCore
 import Security
@@ -160,6 +161,12 @@ import Testing
         }
         #expect(fitting(.plain, .scramSHA512) == [.plain])
         #expect(fitting(.plain, .scramSHA256, .scramSHA512) == [.scramSHA256])
+    }
+
+    @Test func `a refused right is told in words`() {
+        let failure = PageFailure(KafkaClientError.refused(.groupAuthorizationFailed, message: nil))
+        let text = "this needs a right on the group that you do not have"
+        #expect(failure == PageFailure(403, text))
     }
 
     @Test mutating func `unreadable authorities count as no wrong guess`() async throws {

@@ -132,7 +132,8 @@ export class SettingsView extends View {
         h("dd.muted", meaning)))));
     return [
       topicHeading(summary.name, "settings", troubles(summary)),
-      settings.length === 0 && empty("You have no right to see these settings"),
+      settings.length === 0
+        && empty("You have no right to see these settings, or the broker has not answered"),
       list("Set for this topic", settings.filter((setting) => !setting.is_default)),
       list("Defaults", settings.filter((setting) => setting.is_default)),
       h("p.muted", "To change one: ",
