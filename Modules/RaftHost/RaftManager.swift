@@ -341,7 +341,11 @@ extension RaftManager {
         if message.type == .append, !replica.admitAppend(message) { return }
         var chain: UInt64?
         if message.type == .snapshot { replica.sentSnapshot(to: message.to) }
-        if message.type == .append { chain = replica.log.chain(at: message.index) }
+        // A new leader may have replaced that entry in this turn. With the chain of the new one, a
+        // receiver that has the former one would take its own log for damaged.
+        if message.type == .append, (try? replica.log.term(at: message.index)) == message.logTerm {
+            chain = replica.log.chain(at: message.index)
+        }
         sender?.send(replica.id, message, chain: chain, on: replica.lane(for: message))
     }
 
