@@ -29,7 +29,7 @@ public actor ClusterController {
         public var missingDirectoryWait: Duration = .seconds(600)
         /// The most replicas that one broker may hold after a request has added some; 4,000.
         public var partitionsPerBrokerMax = 4_000
-        /// How long a push of metadata may take; 1 s, and up to ten times that with many leaders.
+        /// How long a push of metadata may take; 1 s, more after a failure or with many leaders.
         public var pushTimeout: Duration = .seconds(1)
         /// How long a request about topics may wait for leaders; 25 s, less than a call's 30 s.
         public var topicWaitMax: Duration = .seconds(25)

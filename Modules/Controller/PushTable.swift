@@ -75,12 +75,16 @@ struct PushTable {
     struct Push: Equatable {
         var request: MetadataChangedRequest
         var revision: UInt64
+        /// Whether the one before it has failed.
+        var isRepeated = false
 
         /// How long it may take, given the time for a short push.
         ///
         /// After a failure all its leaders are sent again, so they must get through a slow link.
+        /// A new connection needs five round trips for TLS and a few hundred leaders: to a far
+        /// broker, the same limit would be missed each time again.
         func timeout(short: Duration) -> Duration {
-            short * min(1 + request.leaders.count / 500, 10)
+            short * min((isRepeated ? 3 : 1) + request.leaders.count / 500, 10)
         }
     }
 
@@ -110,7 +114,7 @@ struct PushTable {
             request.commands = commands
         }
         request.leaders = leaders.all.filter { revisions[$0.group, default: 0] > entry.revision }
-        return Push(request: request, revision: revision)
+        return Push(request: request, revision: revision, isRepeated: entry.failingSince != nil)
     }
 
     /// Notes a broker's answer: the version that it has now.
