@@ -174,7 +174,7 @@ public final class StreamTransport: RaftSender {
         eventLoop.preconditionInEventLoop()
         guard !isShutDown, key.peer != identity.id else { return }
         var peer = stream(key)
-        if isUrgent, peer.isCongested {
+        if isUrgent, peer.isCongested, !peer.isStuck() {
             let other = stream(StreamKey(peer: key.peer, lane: .catchUp))
             if other.mayOvertake(peer) { peer = other }
         }

@@ -15,6 +15,10 @@ public struct TransportOptions: Sendable {
     public var congestionBytes = 1 << 20
     /// How long it counts as congested after that; 10 s.
     public var congestionTime: TimeAmount = .seconds(10)
+    /// After so long without an acknowledgement it is stuck, and no heartbeat passes it; 2 s.
+    ///
+    /// What is left until ``silenceMax`` must do for an election to begin.
+    public var stuckTime: TimeAmount = .seconds(2)
     /// How long opening a stream may take; 3 s.
     public var openTimeout: Duration = .seconds(3)
     /// The pause after the first failure to open a stream; it doubles with each further one.

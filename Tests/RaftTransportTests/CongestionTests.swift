@@ -152,6 +152,37 @@ import Testing
         try await server.close()
     }
 
+    @Test func `heartbeats do not pass entries that the network loses`() async throws {
+        let (server, passed) = try await Self.server(reading: .catchUp, losesOther: true)
+        let first = try await Node(1) { options in
+            options.silenceMax = .seconds(600)
+            options.stuckTime = .milliseconds(100)
+        }
+        let (from, to) = try await Self.point(first, at: server)
+        let beat = Message(type: .heartbeat, to: to, from: from, term: 1)
+        try await eventually("the other lane is open, and much waits") {
+            try await first.on { parts in
+                var message = try Self.newAppend()
+                (message.from, message.to) = (from, to)
+                parts.transport.send(1001, message, chain: nil, on: .live)
+                parts.transport.send(1001, beat, chain: nil, on: .catchUp)
+                parts.transport.flush()
+                return passed.count > 0 && parts.transport.queuedBytes(of: 2) > 5 << 20
+            }
+        }
+        try await eventually("a heartbeat stays behind the entries") {
+            try await first.on { parts in
+                // Looking at the long queue keeps it congested.
+                _ = parts.transport.queuedBytes(of: 2)
+                parts.transport.send(1001, beat, chain: nil, on: .live)
+                defer { parts.transport.flush() }
+                return parts.transport.queuedBytes(of: 2, on: .catchUp) == 0
+            }
+        }
+        try await first.stop()
+        try await server.close()
+    }
+
     @Test func `entries that still wait are not queued again`() async throws {
         let (server, _) = try await Self.server(reading: .catchUp)
         let first = try await Node(1) { $0.silenceMax = .seconds(600) }
@@ -293,14 +324,19 @@ import Testing
     }
 
     /// A peer that counts the bytes of one lane, and reads nothing of the other one.
-    private static func server(reading lane: RaftLane) async throws -> (any Channel, ByteCounter) {
+    ///
+    /// - Parameter losesOther: whether its kernel does not even acknowledge the other one.
+    private static func server(
+        reading lane: RaftLane,
+        losesOther: Bool = false
+    ) async throws -> (any Channel, ByteCounter) {
         let counter = ByteCounter()
         let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelOption(.autoRead, value: false)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(
-                        SilentAfterHello(reading: lane) { counter.add($0) }
+                        SilentAfterHello(reading: lane, losesOther: losesOther) { counter.add($0) }
                     )
                 }
             }
@@ -324,11 +360,13 @@ private final class SilentAfterHello: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     private let lane: RaftLane
+    private let losesOther: Bool
     private let count: ((Int) -> Void)?
     private var isOpen = false
 
-    init(reading lane: RaftLane = .live, count: ((Int) -> Void)? = nil) {
+    init(reading lane: RaftLane = .live, losesOther: Bool = false, count: ((Int) -> Void)? = nil) {
         self.lane = lane
+        self.losesOther = losesOther
         self.count = count
     }
 
@@ -348,5 +386,12 @@ private final class SilentAfterHello: ChannelInboundHandler {
         context.writeAndFlush(wrapOutboundOut(answer), promise: nil)
         let isRead = String(buffer: bytes).contains(#""lane":"\#(lane.name.rawValue)""#)
         if count != nil, isRead { context.read() }
+        guard losesOther, !isRead else { return }
+        // With Linux's `IP_MINTTL` at its highest, ordinary packets are dropped without a word.
+        let option = ChannelOptions.Types.SocketOption(
+            level: .ip,
+            name: NIOBSDSocket.Option(rawValue: 21)
+        )
+        try? context.channel.syncOptions?.setOption(option, value: 255)
     }
 }

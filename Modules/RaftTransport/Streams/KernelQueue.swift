@@ -7,6 +7,8 @@ struct KernelQueue {
     private(set) var packets = 0
     /// Their bytes, and those that were not sent yet.
     private(set) var bytes = 0
+    /// How many bytes before them the other end has acknowledged.
+    private(set) var acknowledged = 0
 
     /// Asks the kernel; what it does not tell counts as 0.
     ///
@@ -28,8 +30,8 @@ struct KernelQueue {
             }
             // The places of the fields in Linux's `tcp_info`.
             let (packetBytes, unsent) = (short(16), short(144))
-            let (acknowledged, sent, sentAgain) = (long(120), long(200), long(208))
-            packets = short(24)
+            let (sent, sentAgain) = (long(200), long(208))
+            (packets, acknowledged) = (short(24), long(120))
             // `sent` also counts what this machine's own queues have refused.
             bytes = unsent + min(max(0, sent - sentAgain - acknowledged), packets * packetBytes)
         }

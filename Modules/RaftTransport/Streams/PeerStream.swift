@@ -49,6 +49,10 @@ final class PeerStream {
     private var lastLook = (time: NIODeadline.uptimeNanoseconds(0), writtenBytes: 0)
     /// Less than a tick, so that each heartbeat brings a look.
     private static let lookPause = TimeAmount.milliseconds(50)
+    /// When the peer was last found to take what is sent, and how much it had acknowledged then.
+    private var lastProgress = (time: NIODeadline.uptimeNanoseconds(0), acknowledged: -1)
+    /// When the kernel was last asked about that.
+    private var progressLookedAt = NIODeadline.uptimeNanoseconds(0)
     /// Whether the failure of this time is in the log already.
     private var isFailureLogged = false
 
@@ -112,6 +116,23 @@ final class PeerStream {
     var isCongested: Bool {
         if let end = congestedUntil, end < .now() { congestedUntil = nil }
         return congestedUntil != nil
+    }
+
+    /// Whether packets are on their way and none has arrived for long; ask regularly.
+    ///
+    /// A network may carry small packets and lose all large ones. A leader whose heartbeats passed
+    /// its entries then would stay for ever, and commit nothing.
+    func isStuck() -> Bool {
+        guard case .open(let channel) = state else { return false }
+        let now = NIODeadline.now()
+        if now - progressLookedAt >= Self.lookPause {
+            progressLookedAt = now
+            let queue = KernelQueue(of: channel)
+            if queue.packets == 0 || queue.acknowledged != lastProgress.acknowledged {
+                lastProgress = (now, queue.acknowledged)
+            }
+        }
+        return now - lastProgress.time >= transport.options.stuckTime
     }
 
     /// Whether it is open and has no more waiting than another stream; opens it if there is none.
@@ -311,6 +332,7 @@ extension PeerStream {
         snapshots = [:]
         waitingAppends.removeAll()
         (channelBytes, congestedUntil) = (0, nil)
+        lastProgress = (.now(), -1)
         metrics.showQueue(0, on: key.lane)
         startPause()
     }
