@@ -230,7 +230,7 @@ enum LogLines {
         logger.warning(
             """
             Raft group \(replica.id) has heard nothing of the snapshot sent to replica \
-            \(node.owner).\(node.incarnation); sending it again
+            \(node.owner).\(node.incarnation); it is sent again unless it is still on its way
             """,
             metadata: metadata(replica)
         )
