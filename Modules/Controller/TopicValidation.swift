@@ -139,12 +139,17 @@ enum TopicValidation {
             lists.append(brokers)
         }
         for brokers in lists {
-            guard !brokers.isEmpty, brokers.count == lists[0].count,
-                brokers.count <= replicasMax, Set(brokers).count == brokers.count
+            guard (1...replicasMax).contains(brokers.count), Set(brokers).count == brokers.count
             else {
                 throw RequestFailure(
                     .invalidReplicaAssignment,
-                    "Every partition needs the same number of different brokers."
+                    "A partition needs 1 to \(replicasMax) brokers, each named once."
+                )
+            }
+            guard brokers.count == lists[0].count else {
+                throw RequestFailure(
+                    .invalidReplicaAssignment,
+                    "Every partition needs the same number of brokers."
                 )
             }
             for id in brokers where metadata.broker(id) == nil {

@@ -221,6 +221,7 @@ import Testing
         var assignments: [String: [BrokerID]]?
         var configs: [String: String] = [:]
         let code: Int16
+        var messageEnd = ""
     }
 
     @Test(arguments: [
@@ -232,8 +233,8 @@ import Testing
         BadTopic(replicas: 0, code: 38),
         BadTopic(assignments: ["0": [1], "2": [2]], code: 39),
         BadTopic(assignments: ["0": [1, 9]], code: 39),
-        BadTopic(assignments: ["0": [1, 1]], code: 39),
-        BadTopic(assignments: ["0": [1], "1": [1, 2]], code: 39),
+        BadTopic(assignments: ["0": [1, 1]], code: 39, messageEnd: "each named once."),
+        BadTopic(assignments: ["0": [1], "1": [1, 2]], code: 39, messageEnd: "of brokers."),
         BadTopic(configs: ["compression.type": "zstd"], code: 40),
         BadTopic(configs: ["no.such.key": "1"], code: 40),
         // Not before every daemon can clean.
@@ -254,6 +255,7 @@ import Testing
             ControllerCreateTopicsRequest(topics: [topic])
         )
         #expect(response.topics.first?.errorCode == bad.code)
+        #expect(response.topics.first?.message.hasSuffix(bad.messageEnd) == true)
         #expect(response.topics.first?.message.isEmpty == false)
         #expect(world.log.store.metadata.topics.isEmpty)
     }
