@@ -24,7 +24,20 @@ public struct BackupFolder: Sendable {
     }
 
     /// Whether there is a backup, whole or not.
-    public var exists: Bool {
+    ///
+    /// Records without a manifest count: a new backup would give its files the same names.
+    public var exists: Bool { hasManifest || hasRecords }
+
+    private var hasRecords: Bool {
+        func paths(in directory: String) -> [String] {
+            ((try? files.list(directory)) ?? []).map { "\(directory)/\($0)" }
+        }
+        return paths(in: "\(path)/topics").contains { topic in
+            paths(in: topic).contains { paths(in: $0).contains { $0.hasSuffix(".log") } }
+        }
+    }
+
+    private var hasManifest: Bool {
         do { return try files.kind(of: "\(path)/\(Self.manifestName)") == .file } catch {
             // If the disk cannot tell, a new backup must not be begun over the old one.
             return !error.isOutOfReach
@@ -102,6 +115,7 @@ public struct BackupFolder: Sendable {
     public func manifest() throws(BackupError) -> BackupManifest {
         guard exists else { throw .noBackup(path) }
         let name = "\(path)/\(Self.manifestName)"
+        guard hasManifest else { throw .damaged(file: name, reason: "it is missing") }
         let bytes = try read(name)
         guard bytes.count > Self.headSize + 2 else {
             throw .damaged(file: name, reason: "it is cut off")

@@ -209,6 +209,12 @@ import Testing
             #expect(throws: BackupError.self, "\(count) bytes") { try folder.manifest() }
         }
         try files.remove(name)
+        // No new backup may begin here: it would replace the file with the records.
+        #expect(folder.exists)
+        #expect(throws: BackupError.damaged(file: name, reason: "it is missing")) {
+            try folder.manifest()
+        }
+        try files.remove(Self.file)
         #expect(throws: BackupError.noBackup(Self.path)) { try folder.manifest() }
     }
 
