@@ -81,6 +81,12 @@ public struct BackupWriter: Sendable {
         first = next
     }
 
+    /// Removes the file that is open, after an error: no run goes on in it.
+    public func discard() {
+        guard let open else { return }
+        try? folder.files.remove(open.path)
+    }
+
     private mutating func begin() throws(DiskError) {
         try folder.create(directory)
         let file = try folder.files.open("\(directory)/\(BackupFolder.name(first)).part", .create)

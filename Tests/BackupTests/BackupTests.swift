@@ -300,6 +300,8 @@ import Testing
             try writer.finish()
         }
         #expect(try folder.manifest() == manifest)
+        writer.discard()
+        #expect(try files.list(folder.directory("orders", 0)) == [BackupFolder.name(100)])
         #expect(folder.verify(manifest.topics[0]) == [])
     }
 }

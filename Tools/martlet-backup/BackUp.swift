@@ -1,6 +1,7 @@
 import ArgumentParser
 import Backup
 import Disk
+import Glibc
 import KafkaClient
 public import ToolSupport
 
@@ -113,6 +114,8 @@ struct BackUp: ToolCommand {
             """
         case .impossible: "What was copied before is kept. Check who answers at that address."
         case .unknownFormat: "Use that release, or choose another folder."
+        case .disk(let error) where error.code == ENOSPC || error.code == EDQUOT:
+            "What was copied before is kept: make room, and run the same command again."
         default: "What was copied before is kept: run the same command again."
         }
     }

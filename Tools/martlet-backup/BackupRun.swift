@@ -264,6 +264,8 @@ final class BackupRun: Sendable {
                     $0.gaplessEnds[name] = partition.next
                 }
             }
+            // Unfinished files would keep a full disk full, even for the next manifest.
+            defer { state.withLock { for writer in $0.writers.values { writer.discard() } } }
             let wanted = try await remaining(of: ranges)
             do {
                 let damaged = try await client.read(
