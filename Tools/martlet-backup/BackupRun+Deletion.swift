@@ -1,8 +1,33 @@
+import Backup
+import Disk
 import KafkaClient
+import Model
 import Synchronization
 import ToolSupport
 
 extension BackupRun {
+    /// What is left of ranges; says what was deleted meanwhile.
+    func remaining(
+        of ranges: [PartitionName: Range<Int64>]
+    ) async throws -> [PartitionName: Range<Int64>] {
+        var left = ranges
+        for (name, start) in try await client.everyOffset(of: Array(ranges.keys), at: .earliest) {
+            guard let range = ranges[name], start > range.lowerBound else { continue }
+            let first = min(start, range.upperBound)
+            left[name] = first..<range.upperBound
+            // A batch may begin with deleted records. A restore leaves out those before its file.
+            try state.withLock { state in
+                state.writers[name]?.skip(to: first)
+                try Self.onDisk { () throws(DiskError) in try state.writers[name]?.finish() }
+            }
+            Terminal.say(
+                "martlet backup: offsets \(range.lowerBound) to \(first - 1) of \(name) were "
+                    + "deleted before they were copied"
+            )
+        }
+        return left
+    }
+
     /// Throws if another topic has got the name of one: the ends may be those of the new one.
     func refuseReplaced(_ topics: [TopicDescription]) async throws {
         let ids = Dictionary(topics.map { ($0.name, $0.id) }) { $1 }

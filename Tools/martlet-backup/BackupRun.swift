@@ -292,23 +292,6 @@ final class BackupRun: Sendable {
         }
     }
 
-    /// What is left of ranges; says what was deleted meanwhile.
-    private func remaining(
-        of ranges: [PartitionName: Range<Int64>]
-    ) async throws -> [PartitionName: Range<Int64>] {
-        var left = ranges
-        for (name, start) in try await client.everyOffset(of: Array(ranges.keys), at: .earliest) {
-            guard let range = ranges[name], start > range.lowerBound else { continue }
-            let first = min(start, range.upperBound)
-            left[name] = first..<range.upperBound
-            Terminal.say(
-                "martlet backup: offsets \(range.lowerBound) to \(first - 1) of \(name) were "
-                    + "deleted before they were copied"
-            )
-        }
-        return left
-    }
-
     /// Writes a batch; called on the client's event loop, which is held up by a slow disk.
     private func take(_ batch: FetchedBatch) throws {
         try state.withLock { state in
@@ -335,7 +318,7 @@ final class BackupRun: Sendable {
         }
     }
 
-    private static func onDisk<T>(_ body: () throws(DiskError) -> T) throws(BackupError) -> T {
+    static func onDisk<T>(_ body: () throws(DiskError) -> T) throws(BackupError) -> T {
         do throws(DiskError) { return try body() } catch { throw .disk(error) }
     }
 

@@ -66,6 +66,22 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a trim within a batch between two runs holds for the restore`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("backup-trimmed", shape) { cluster in
+                let folder = "\(cluster.directory)/files"
+                try await cluster.succeed("topic", "create t --partitions 1")
+                try await cluster.succeed("produce", "t", input: "0\n")
+                try await cluster.succeed("backup", "t --to \(folder)")
+                try await cluster.succeed("produce", "t", input: "1\n2\n3\n4\n")
+                try await cluster.succeed("topic", "trim t --partition 0 --before 3 --yes")
+                try await cluster.succeed("backup", "t --to \(folder)")
+                try await cluster.succeed("restore", "\(folder) t --as copy")
+                #expect(try await cluster.succeed("consume", "copy -e") == "0\n3\n4\n")
+            }
+        }
+
         @Test func `a run fails if a topic is deleted before its new values are copied`()
             async throws
         {
