@@ -3,8 +3,10 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
+import Raft
 import RaftHost
 import RaftLog
+import Synchronization
 import Telemetry
 
 /// What a partition's leader does about held messages during one term.
@@ -17,6 +19,7 @@ final class DelayLeader {
     unowned let partition: Partition
     private unowned let delays: PartitionDelays
     let service: DelayService
+    private let limits: SharedLimits
     /// Messages whose removal is under way: nobody else may deliver or cancel them.
     var busy: Set<UInt64> = []
     private lazy var deliveries = DueMessageWriter(.delayed, self)
@@ -29,6 +32,10 @@ final class DelayLeader {
     private var isMoving = false
     /// The move must still write at least this many bytes before the oldest segment can go.
     private var bytesToMove = 0
+    /// This leader's part of ``SharedLimits/movingBytes``.
+    private var claimedBytes = 0
+    /// For how many more seconds that part stays after the end of the move.
+    private var claimSecondsLeft = 0
     /// When this leader last moved messages; Unix milliseconds.
     var lastMove: Int64?
     /// Asks how many bytes are free on a replica's disk; tests give another answer.
@@ -39,12 +46,15 @@ final class DelayLeader {
     private static let moveBytesMax = 1 << 20
     /// After this time messages are moved, however little disk is won by that; milliseconds.
     private static let movePause: Int64 = 3_600_000
+    /// A look at the disk shows moved bytes late, and their cleaning has yet to begin.
+    private static let claimSeconds = 3
 
     init(_ partition: Partition, _ delays: PartitionDelays, _ service: DelayService, term: Term) {
         self.partition = partition
         self.delays = delays
         self.service = service
         self.term = term
+        limits = partition.produces.shard.shared.limits
     }
 
     var held: HeldMessages { delays.held }
@@ -66,6 +76,7 @@ final class DelayLeader {
     func end() {
         deliveries.end()
         letters.end()
+        giveUpClaim()
     }
 
     /// Acts on what a committed entry has brought about.
@@ -106,6 +117,10 @@ final class DelayLeader {
         checks.tick()
         guard ticks % 10 == 0 else { return }
         dropRemoved()
+        if !isMoving, claimedBytes > 0 {
+            claimSecondsLeft -= 1
+            if claimSecondsLeft == 0 { giveUpClaim() }
+        }
         moveIfDue()
     }
 
@@ -209,8 +224,36 @@ extension DelayLeader {
         }
         // Unneeded segments go while the move is under way; the others stay until a cleaning ends.
         bytesToMove = bytes(before: last > unneededEnd ? last : firstEnd)
+        guard last <= unneededEnd || claimRoom(before: last, on: replica) else { return }
         isMoving = true
         move(after: 0, before: last)
+    }
+
+    /// Tells other partitions of a move for a cleaning; false if it has to wait for theirs.
+    ///
+    /// All see the same free bytes. Together they could use these up before one of them is done,
+    /// and then nothing is cleaned. The moves under way count twice, for their cleanings, and once
+    /// for each copy: leaders on the other brokers write to this disk, too.
+    private func claimRoom(before end: LogIndex, on replica: Replica) -> Bool {
+        let room = roomForMove(before: end)
+        // It writes nothing, but asks for attention.
+        guard bytesToMove <= room else { return true }
+        // A busy partition may move every second: its claims must not pile up.
+        giveUpClaim()
+        let others = limits.movingBytes.add(bytesToMove, ordering: .relaxed).oldValue
+        guard bytesToMove + others * 2 * replica.configuration.voters.count <= room else {
+            limits.movingBytes.subtract(bytesToMove, ordering: .relaxed)
+            return false
+        }
+        claimedBytes = bytesToMove
+        claimSecondsLeft = Self.claimSeconds
+        return true
+    }
+
+    private func giveUpClaim() {
+        guard claimedBytes > 0 else { return }
+        limits.movingBytes.subtract(claimedBytes, ordering: .relaxed)
+        claimedBytes = 0
     }
 
     /// The segments before this entry stay only for their messages; 0 if there are none.
@@ -285,7 +328,7 @@ extension DelayLeader {
         let holdsUpDeletion = held.messages.oldestEntry.map { $0 < unneededEnd } ?? false
         guard holdsUpDeletion || partition.cleaning.dueSince != nil else { return }
         let trouble = Trouble.unmovedMessages(topic: partition.topic, partition: partition.id)
-        partition.produces.shard.shared.limits.troubles.note(trouble)
+        limits.troubles.note(trouble)
     }
 
     /// The bytes of records and notes since the process started, without those of moves.

@@ -29,6 +29,8 @@ public final class SharedLimits: Sendable {
     let shareSessions = Mutex(ShareSessionRoom())
     /// How many messages all replicas hold back, half messages by their weight.
     let heldMessages = Atomic(0)
+    /// The bytes of held messages that leaders move for cleanings, or have just moved.
+    let movingBytes = Atomic(0)
     /// The connections of clients.
     let connections: Mutex<ConnectionLimits>
     /// Their sockets, from the moment when they are accepted.

@@ -5,6 +5,7 @@ import Model
 import NIOCore
 import RaftHost
 import RaftLog
+import Synchronization
 import Testing
 
 @testable import BrokerServer
@@ -188,6 +189,42 @@ import Testing
             partition?.endSegment(now: broker.unixMilliseconds)
         }
         try await eventually { try await Self.needed(broker) != first }
+        try await broker.stop()
+    }
+
+    @Test func `with little room a move waits for those of other partitions`() async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        let configs = ["martlet.delay.enable": "true", "cleanup.policy": "compact"]
+        try await broker.createTopic("t", configs: configs)
+        try await Self.holdLargeMessages(1, through: broker.client())
+        let first = try #require(await Self.needed(broker))
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
+            broker.shard.shared.limits.movingBytes.store(1_500_000, ordering: .relaxed)
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.delays?.leader?.diskBytesFree = { $0.diskBytesKept + 2_000_000 }
+            partition?.endSegment(now: broker.unixMilliseconds)
+        }
+        try await eventually {
+            try await broker.reference.run { broker in
+                let partition = broker.shard.table.partition("t", 0)
+                partition?.delays?.leader?.tick(0)
+                return partition?.cleaning.dueSince != nil
+            }
+        }
+        // A move that had begun has had the time for its one step when this write is answered.
+        try await Self.holdLargeMessages(1, through: broker.client())
+        #expect(try await Self.needed(broker) == first)
+        try await broker.reference.run {
+            #expect($0.shard.shared.limits.troubles.current().isEmpty)
+            $0.shard.shared.limits.movingBytes.subtract(1_500_000, ordering: .relaxed)
+        }
+        try await eventually { try await Self.needed(broker) != first }
+        try await eventually {
+            try await broker.reference.run {
+                $0.shard.shared.limits.movingBytes.load(ordering: .relaxed) == 0
+            }
+        }
         try await broker.stop()
     }
 
