@@ -23,17 +23,21 @@ extension ClusterDescription {
     ///   - moves: those under way; the copies from before a move must keep a quorum, too.
     ///   - steadyVoters: for partitions whose votes are known, the brokers that have one. If these
     ///     are three or more, the other copies do not count. With fewer, waiting for those helps.
+    ///   - directories: those of brokers that have both full disks and others. Where these do not
+    ///     tell of a copy, it counts as on a full one.
     public func partitionsAtRisk(
         withoutBroker broker: Int32,
         moves: [ReassignmentDescription] = [],
-        steadyVoters: [PartitionName: [Int32]] = [:]
+        steadyVoters: [PartitionName: [Int32]] = [:],
+        directories: [DirectoryDescription] = []
     ) -> [QuorumAtRisk] {
         let adding = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
-        let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
+        let fullCopies = fullCopies(among: directories)
         let hanging = brokers.filter { $0.condition?.hasHangingWrites == true }.map(\.id)
         return topics.flatMap { topic in
             topic.partitions.compactMap { partition -> QuorumAtRisk? in
                 let name = PartitionName(topic.name, partition.id)
+                let full = fullCopies(name)
                 var partition = partition
                 if let steady = steadyVoters[name], steady.count > 2,
                     steady.allSatisfy(partition.replicas.contains)
@@ -71,28 +75,50 @@ extension ClusterDescription {
     ///
     /// Where no copy is missing or full, all are needed, and there is no better time for a stop.
     ///
-    /// - Parameter copiesMin: ``minInsyncReplicas`` by topic; up to 2, a quorum asks for no less.
+    /// - Parameters:
+    ///   - copiesMin: ``minInsyncReplicas`` by topic; up to 2, a quorum asks for no less.
+    ///   - directories: those of brokers that have both full disks and others.
     public func partitionsLosingAcksAll(
         withoutBroker broker: Int32,
-        copiesMin: [String: Int]
+        copiesMin: [String: Int],
+        directories: [DirectoryDescription] = []
     ) -> [QuorumAtRisk] {
-        let full = brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
+        let fullCopies = fullCopies(among: directories)
         let hanging = brokers.filter { $0.condition?.hasHangingWrites == true }.map(\.id)
         return topics.flatMap { topic -> [QuorumAtRisk] in
             guard let needed = copiesMin[topic.name], needed > 2, !topic.isInternal else {
                 return []
             }
             return topic.partitions.compactMap { partition -> QuorumAtRisk? in
+                let name = PartitionName(topic.name, partition.id)
+                let full = fullCopies(name)
                 let useless: [Int32] = partition.offline + hanging + full
                 let live = partition.inSync.filter { !useless.contains($0) }
                 guard live.count == needed, live.contains(broker) else { return nil }
                 return QuorumAtRisk(
-                    partition: PartitionName(topic.name, partition.id),
+                    partition: name,
                     missing: partition.replicas.filter { !live.contains($0) && !full.contains($0) },
                     full: partition.replicas.filter(full.contains)
                 )
             }
         }
+    }
+
+    /// Tells for a partition which brokers would have no room for its records.
+    ///
+    /// To name too many is not the safe side: a quorum that seems to be lost holds nobody up.
+    private func fullCopies(
+        among directories: [DirectoryDescription]
+    ) -> (PartitionName) -> [Int32] {
+        let crowded = brokers.filter { $0.condition?.diskState == 2 }
+        var roomy: [Int32: Set<PartitionName>] = [:]
+        for broker in crowded {
+            guard let paths = broker.condition?.fullDirectories, !paths.isEmpty else { continue }
+            let own = directories.filter { $0.broker == broker.id }
+            let onFullDisk = own.filter { paths.contains($0.path) }.flatMap(\.copies.keys)
+            roomy[broker.id] = Set(own.flatMap(\.copies.keys)).subtracting(onFullDisk)
+        }
+        return { name in crowded.map(\.id).filter { roomy[$0]?.contains(name) != true } }
     }
 
     /// The partitions with a copy on a broker that have several copies and no leader.

@@ -150,6 +150,39 @@ import Testing
         #expect(cluster.partitionsAtRisk(withoutBroker: 3).isEmpty)
     }
 
+    @Test func `a copy beside a full disk helps, and so is not given up`() {
+        var cluster = self.cluster([([1, 2, 3], [1, 2, 3])])
+        cluster.brokers = [2, 3].map { (id: Int32) in
+            var broker = BrokerDescription(id: id, address: Address(host: "h", port: 1))
+            broker.condition = BrokerCondition(diskState: 2)
+            broker.condition?.crowdedDirectories = ["/full"]
+            return broker
+        }
+        func copy(on broker: Int32, in path: String) -> DirectoryDescription {
+            let copies: [PartitionName: Int64] = [PartitionName("orders", 0): 1]
+            return DirectoryDescription(
+                broker: broker,
+                path: path,
+                isMissing: false,
+                copies: copies
+            )
+        }
+        let oneFull = [copy(on: 2, in: "/roomy"), copy(on: 3, in: "/full")]
+        let noneFull = [copy(on: 2, in: "/roomy"), copy(on: 3, in: "/roomy")]
+        for broker: Int32 in [1, 2] {
+            let risks = cluster.partitionsAtRisk(withoutBroker: broker, directories: oneFull)
+            #expect(risks.map(\.full) == [[3]])
+            #expect(cluster.partitionsAtRisk(withoutBroker: broker, directories: noneFull).isEmpty)
+        }
+        #expect(cluster.partitionsAtRisk(withoutBroker: 3, directories: oneFull).isEmpty)
+        let strict = cluster.partitionsLosingAcksAll(
+            withoutBroker: 1,
+            copiesMin: ["orders": 3],
+            directories: noneFull
+        )
+        #expect(strict.map(\.full) == [[]])
+    }
+
     @Test func `a copy on a broker whose writes hang does not help, though it is in sync`() {
         var cluster = self.cluster([([1, 2, 3], [1, 2, 3])])
         var hanging = BrokerDescription(id: 3, address: Address(host: "h", port: 1))

@@ -11,9 +11,10 @@ struct CanStop: ToolCommand {
         discussion: """
             Ends with 0 if it may, and with 1 if partitions, or the controllers, would lose the \
             quorum that they have because another one is away or behind, or if partitions have \
-            lost it already and need this broker to get it back; these are named. A broker with \
-            a full disk, writes that hang or an expired peer certificate does not count for a \
-            quorum. While a copy is being moved, the answer may be no until that has ended. \
+            lost it already and need this broker to get it back; these are named. A copy on a \
+            full disk does not count for a quorum, nor does a broker with writes that hang or an \
+            expired peer certificate. \
+            While a copy is being moved, the answer may be no until that has ended. \
             It is also no for a broker that the cluster hears and this tool \
             does not, and if min.insync.replicas needs it until another one is back. It is no for \
             a daemon that would not start again because a reload has refused its settings. \
@@ -80,8 +81,12 @@ struct CanStop: ToolCommand {
             return try refuse(because: lost)
         }
         let moves = try await client.knownReassignments()
+        let partlyFull = description.brokers.filter {
+            $0.condition?.fullDirectories.isEmpty == false
+        }
+        let disks = await client.directories(on: partlyFull)
         let end = ContinuousClock.now + Self.askingMax
-        var risks = await partitionsAtRisk(description, moves, client, until: end)[...]
+        var risks = await partitionsAtRisk(description, moves, disks, client, until: end)[...]
         // A copy that is not in sync may have no vote at all. Each question is a request, and the
         // first copy that has one decides.
         while let risk = risks.first, risk.missing.contains(id), ContinuousClock.now < end,
@@ -91,7 +96,7 @@ struct CanStop: ToolCommand {
         }
         guard !risks.isEmpty else {
             try await judgeCertificates(description, client)
-            let strict = try await judgeAcksAll(description, client)
+            let strict = try await judgeAcksAll(description, disks, client)
             let thin = description.thinPartitions(ofBroker: id)
             let kind = thin > 0 ? "partition with three copies or more" : "partition"
             print("yes: no \(kind) loses its quorum with broker \(id)")
@@ -121,10 +126,15 @@ struct CanStop: ToolCommand {
     private func partitionsAtRisk(
         _ description: ClusterDescription,
         _ moves: [ReassignmentDescription],
+        _ directories: [DirectoryDescription],
         _ client: ClusterClient,
         until end: ContinuousClock.Instant
     ) async -> [QuorumAtRisk] {
-        let risks = description.partitionsAtRisk(withoutBroker: id, moves: moves)
+        let risks = description.partitionsAtRisk(
+            withoutBroker: id,
+            moves: moves,
+            directories: directories
+        )
         let answering = description.brokers.map(\.id)
         let waiting = Set(
             moves.filter { !$0.adding.allSatisfy(answering.contains) }.map(\.partition)
@@ -137,12 +147,18 @@ struct CanStop: ToolCommand {
             voters.merge(await client.steadyVoters(of: some)) { $1 }
         }
         guard !voters.isEmpty else { return risks }
-        return description.partitionsAtRisk(withoutBroker: id, moves: moves, steadyVoters: voters)
+        return description.partitionsAtRisk(
+            withoutBroker: id,
+            moves: moves,
+            steadyVoters: voters,
+            directories: directories
+        )
     }
 
     /// Refuses if waiting helps; gives the number of partitions that always need all their copies.
     private func judgeAcksAll(
         _ description: ClusterDescription,
+        _ directories: [DirectoryDescription],
         _ client: ClusterClient
     ) async throws -> Int {
         let names = description.topics.map(\.name)
@@ -150,7 +166,8 @@ struct CanStop: ToolCommand {
         let values = try await client.values(of: minInsyncReplicas, ofTopics: names)
         let all = description.partitionsLosingAcksAll(
             withoutBroker: id,
-            copiesMin: values.compactMapValues { Int($0) }
+            copiesMin: values.compactMapValues { Int($0) },
+            directories: directories
         )
         let risks = all.filter { !$0.missing.isEmpty || !$0.full.isEmpty }
         if !risks.isEmpty {
