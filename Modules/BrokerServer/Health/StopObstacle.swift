@@ -50,6 +50,28 @@ struct StopObstacle: Sendable {
     }
 }
 
+extension PartitionInfo {
+    /// The copies that are filled anew, if until then only `node` and one other copy vote.
+    ///
+    /// A lost copy gives up its vote first. So the group misses no voter, and looks like one of two
+    /// copies, for which there is no better time to stop.
+    ///
+    /// - Parameter isLive: whether another voter takes part.
+    func refillsAwaited(
+        whenStopping node: NodeID,
+        of members: ConfState,
+        isLive: (NodeID) -> Bool
+    ) -> [NodeID] {
+        let voters = members.voters
+        guard let reassignment, reassignment.target.count > 2, voters.count == 2,
+            voters.contains(node), voters.allSatisfy({ $0 == node || isLive($0) })
+        else { return [] }
+        return reassignment.target.filter {
+            !voters.contains($0) && reassignment.original.contains($0.broker)
+        }
+    }
+}
+
 extension HealthMonitor {
     /// The reasons not to stop now, for the partitions of this shard.
     ///
@@ -58,7 +80,7 @@ extension HealthMonitor {
     /// and so does the leader if it is here. It also knows who is far behind: nothing could be
     /// committed until that one had caught up. For clients' records a quorum needs room on its
     /// disks, too. A partition whose members are changing is also a reason if the old members have
-    /// no majority without this broker.
+    /// no majority without this broker, and so is one whose third copy is filled anew.
     var stopObstacle: StopObstacle {
         shard.eventLoop.preconditionInEventLoop()
         var obstacle = StopObstacle()
@@ -76,6 +98,13 @@ extension HealthMonitor {
                 missed = members.votersMissed(whenStopping: replica.nodeID) {
                     isLive($0) && replica.hasRoom(on: $0)
                 }
+            }
+            if missed.isEmpty, let info = metadata.partition(of: partition.identity.group) {
+                missed = info.refillsAwaited(
+                    whenStopping: replica.nodeID,
+                    of: members,
+                    isLive: isLive
+                )
             }
             let changes = members.isNeededToLeaveJoint(replica.nodeID, isLive: isLive)
             guard !missed.isEmpty || changes else { continue }
