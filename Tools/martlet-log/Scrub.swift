@@ -12,7 +12,8 @@ struct Scrub: ToolCommand {
             Each broker reads its copies from the disk and holds them against their \
             checksums, as it does by itself once in scrub_period_hours. What is damaged \
             is fetched from another broker. Ends with 1 when something is still damaged, \
-            or a copy was not verified.
+            or a copy was not verified. A copy that is behind or still being filled is verified \
+            as far as it goes; `martlet cluster health` tells when it has caught up.
             """
     )
 
@@ -110,6 +111,11 @@ struct Scrub: ToolCommand {
         return copies.allSatisfy { $0.isVerified && !$0.isDamaged }
     }
 
+    private static func state(of copy: ScrubbedCopy, isInSync: Bool) -> String {
+        if copy.isDamaged { return "DAMAGED" }
+        return isInSync ? "whole" : "undamaged, but was behind"
+    }
+
     /// Prints what became of each copy; false if not all of them are whole.
     private func show(_ hosts: [Host], of known: TopicDescription) throws -> Bool {
         if output.isJSON(cluster) { return try showJSON(hosts, of: known) }
@@ -122,7 +128,7 @@ struct Scrub: ToolCommand {
                 let copy = host.copies.first { $0.partition == partition.id }
                 if let copy, !copy.isUnderWay {
                     row += [Words.bytes(Int(copy.bytesRead)), "\(copy.findingCount)"]
-                    row.append(copy.isDamaged ? "DAMAGED" : "whole")
+                    row.append(Self.state(of: copy, isInSync: partition.inSync.contains(host.id)))
                     if copy.isDamaged { isWhole = false }
                 } else {
                     row += ["-", "-", "not verified"]
