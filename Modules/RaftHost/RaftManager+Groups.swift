@@ -410,6 +410,8 @@ extension RaftManager: RaftMessageSink {
         if message.type == .transferLeader { return handOver(replica, to: message.from) }
         if isTooMuch(message, for: replica) { return }
         if message.type == .appendResponse, message.reject { metrics.appendsRejected.add() }
+        // A campaign that was given up is begun again soon, among the new members.
+        if replica.node.learnCommit(from: message) { replica.ticksToCampaign = 1 }
         if let interceptor {
             var seen = message
             interceptor.arriving(&seen, at: replica)

@@ -339,6 +339,12 @@ extension RaftManager {
         // Messages that were made before the damage was found cannot be trusted either.
         guard !replica.isSuspect else { return }
         if message.type == .append, !replica.admitAppend(message) { return }
+        if message.type == .preVote || message.type == .preVoteResponse {
+            var message = message
+            replica.core.tellCommit(replica.log.confIndex, in: &message)
+            sender?.send(replica.id, message, chain: nil, on: replica.lane(for: message))
+            return
+        }
         var chain: UInt64?
         if message.type == .snapshot { replica.sentSnapshot(to: message.to) }
         // A new leader may have replaced that entry in this turn. With the chain of the new one, a

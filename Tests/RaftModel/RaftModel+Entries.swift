@@ -254,6 +254,22 @@ extension RaftModel {
         try commit(min(step.commit, node.log.last), place)
     }
 
+    /// A follower commits what a pre-vote, or the answer to one, has named.
+    ///
+    /// These leave no line, so the step is judged by what any replica can have known.
+    mutating func commitByVote(_ step: TraceStep, _ place: Int) throws(Breach) {
+        let node = nodes[place]
+        // What a later term has committed, a leader of this one could still replace.
+        let isKnown = leaderships.contains { $0.key <= node.term && $0.value.commit >= step.commit }
+        try requireStep(
+            isKnown && step.commit <= node.log.last,
+            .commitWasTold,
+            "\(node.id) commits \(step.commit) with \(node.log), which no leader up to term "
+                + "\(node.term) has done"
+        )
+        try commit(min(step.commit, node.log.last), place)
+    }
+
     /// Moves a replica's commit index on: what it commits must be what others do.
     mutating func commit(_ index: UInt64, _ place: Int) throws(Breach) {
         let node = nodes[place]

@@ -18,6 +18,7 @@ extension RaftModel {
         case .becomeFollower: try becomeFollower(step, place)
         case .becomeCandidate: try becomeCandidate(step, place)
         case .becomeLeader: try becomeLeader(step, place)
+        case .commit where step.role == .follower: try commitByVote(step, place)
         case .commit: try commitAsLeader(step, place)
         case .sendAppendResponse: try answerAppend(step, place)
         case .applyConfChange: try restoreIfAsked(place)

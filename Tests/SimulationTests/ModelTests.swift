@@ -136,6 +136,13 @@ import Testing
         #expect(model.lineCount == Self.legal.count)
     }
 
+    @Test func `a follower commits by a vote only what a leader has committed`() {
+        let learnt = Shown(node: 2, commit: 1, log: 1).line("Commit")
+        // Before the heartbeat, and before the leader's commit.
+        #expect(Self.judge(Self.legal.dropLast(2) + [learnt]).violation == nil)
+        #expect(Self.judge(Self.legal.dropLast(3) + [learnt]).violation?.rule == .commitWasTold)
+    }
+
     /// What the legal trace becomes if one of its lines is changed or lost.
     private struct Fault: CustomTestStringConvertible, Sendable {
         let name: String

@@ -18,13 +18,15 @@ public struct Message: Sendable {
     public var index: LogIndex
     /// New entries, without gaps.
     public var entries: EntryList
-    /// The sender's commit index.
+    /// The sender's commit index; in a pre-vote or its answer, some committed entry or 0.
     public var commit: LogIndex
     /// The vote to store, in `storageAppend`.
     public var vote: NodeID
     /// Whether the answer is no.
     public var reject: Bool
     /// In a rejected append: where the logs may match.
+    ///
+    /// In a pre-vote or its answer: the term of the entry at `commit`.
     public var rejectHint: LogIndex
     /// A read request's number; in heartbeats the number of reads waiting, in votes `transfer`.
     public var context: UInt64?
