@@ -50,14 +50,22 @@ extension ClusterClient {
     /// Asks every broker for topics, and believes each about the partitions that it leads.
     ///
     /// What one broker knows of the others may be old, so each one is asked. Brokers that do not
-    /// answer are left out.
+    /// answer are left out; if none does, the result is what the first one has heard of them.
     ///
     /// - Parameter topics: their names; nil for all.
     public func survey(
         topics: [String]? = nil
     ) async throws(KafkaClientError) -> ClusterDescription {
         let first = try await describe(topics: topics)
-        guard var cluster = await survey(beginningWith: first, topics) else { return first }
+        return await survey(checking: first, topics: topics) ?? first
+    }
+
+    /// Asks the brokers that a description names; nil if none of them answers here.
+    public func survey(
+        checking first: ClusterDescription,
+        topics: [String]?
+    ) async -> ClusterDescription? {
+        guard var cluster = await survey(beginningWith: first, topics) else { return nil }
         // During a handover the new leader may have answered too early, and the old one too late.
         // Brokers that are asked for a topic by name wait a moment for the end of its election.
         let names = cluster.topicsThatMayChangeLeaders

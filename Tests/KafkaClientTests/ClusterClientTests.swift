@@ -178,6 +178,17 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `what only the first broker has heard is no checked survey`() async throws {
+        let (broker, client) = try await Self.setUp()
+        let reached = try await client.describe(topics: nil)
+        #expect(await client.survey(checking: reached, topics: nil)?.topics.count == 1)
+        await broker.with { $0.clusterBrokers = [0: Address(host: "127.0.0.1", port: 1)] }
+        let heard = try await client.describe(topics: nil)
+        #expect(await client.survey(checking: heard, topics: nil) == nil)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `another broker is asked while the one for administration is gone`() async throws {
         let (broker, client) = try await Self.setUp(deadline: .zero)
         await broker.with { $0.clusterBrokers = [0: Address(host: "127.0.0.1", port: 1)] }

@@ -1,5 +1,6 @@
 import ClusterView
 import KafkaClient
+import Model
 import ToolSupport
 
 extension ClusterReport {
@@ -12,7 +13,19 @@ extension ClusterReport {
 extension ClusterClient {
     /// Asks every broker for all topics, for a judgement that would be wrong if some were hidden.
     func wholeSurvey() async throws -> ClusterDescription {
-        let cluster = try await survey()
+        let first = try await describe(topics: nil)
+        // What one broker has heard of the others may be old: a dead copy may count as in sync.
+        let checked = await survey(checking: first, topics: nil)
+        if checked == nil, let named = first.brokers.first {
+            throw ToolFailure(
+                .unreachable,
+                "the cluster cannot be judged from here: a broker answers, but none does at the "
+                    + "address that it advertises, such as \(named.address)",
+                advice: "martlet cluster brokers, with only that address as --bootstrap, shows the "
+                    + "error. Look at names, firewalls, and advertised in the brokers' settings."
+            )
+        }
+        let cluster = checked ?? first
         guard !cluster.isPartial else {
             throw ToolFailure(
                 .hidden,
