@@ -32,7 +32,7 @@ let coldModules = Set([
     "Systemd", "Certificates", "Backup", "Daemon", "JournalHistory", "DaemonAssembly", "Wording",
     "ClusterView", "Activator", "CheckBack", "KafkaClient", "Settings", "Console", "ConsolePage",
     "ControllerAssembly", "BrokerAssembly", "Controller", "InterBrokerProtocol", "ClusterHarness",
-    "Captures", "Cryptography", "martlet", "kafka-codegen", "martlet-simulate",
+    "Captures", "Cryptography", "HostNames", "martlet", "kafka-codegen", "martlet-simulate",
 ]).union(Context.environment["MARTLET_QUICK"] == "1" ? coldIfQuick : [])
 
 /// A module of ours: its folder is `Modules/NAME`, and excluding its README makes one mandatory.
@@ -148,6 +148,7 @@ let modules: [Target] = [
     clibrary("CSystemd", pkgConfig: "libsystemd", apt: "libsystemd-dev"),
     module("Systemd", ["CSystemd", logging]),
     module("Disk"),
+    module("HostNames", ["Model", "Systemd", nioCore, nioPosix]),
     clibrary("CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
     clibrary("CSnappy", pkgConfig: "snappy", apt: "libsnappy-dev"),
     clibrary("CLZ4", pkgConfig: "liblz4", apt: "liblz4-dev"),
@@ -170,15 +171,15 @@ let modules: [Target] = [
     module(
         "InterBroker",
         [
-            "Model", "RecordBatch", "InterBrokerProtocol", "Security", "Systemd", "TLS", nioCore,
-            nioPosix, logging, metrics,
+            "Model", "RecordBatch", "InterBrokerProtocol", "Security", "Systemd", "TLS",
+            "HostNames", nioCore, nioPosix, logging, metrics,
         ]
     ),
     module(
         "KafkaClient",
         [
             "Model", "KafkaProtocol", "RecordBatch", "Compression", "Cryptography", "Security",
-            "TLS", nioCore, nioPosix, deque,
+            "TLS", "HostNames", nioCore, nioPosix, deque,
         ]
     ),
     // Topics in a folder.

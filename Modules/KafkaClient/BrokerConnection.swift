@@ -1,3 +1,4 @@
+import HostNames
 import KafkaProtocol
 import Model
 import NIOCore
@@ -344,6 +345,7 @@ extension BrokerConnection {
         _ address: Address,
         on loop: any EventLoop,
         options: ClientOptions,
+        lookUps: HostLookUps = .ofClients,
         asksForLogin: Bool = false,
         connected: @escaping () -> Void = {},
         completion: @escaping (Result<BrokerConnection, KafkaClientError>) -> Void
@@ -366,7 +368,7 @@ extension BrokerConnection {
                     try pipeline.addHandler(BrokerConnection(address: address, options: options))
                 }
             }
-            .connect(host: address.host, port: address.port)
+            .connect(to: address, on: loop, options: options, lookUps: lookUps)
         future.assumeIsolated().whenComplete { result in
             do {
                 let channel = try result.get()

@@ -1,3 +1,4 @@
+import HostNames
 import KafkaProtocol
 import Model
 import NIOCore
@@ -30,7 +31,11 @@ final class ClientCore {
     private var doubtful: Set<Address> = []
     private(set) var isClosed = false
     /// Why nobody has taken a connection so far; nil once somebody has.
-    private(set) var silence: KafkaClientError?
+    private var silence: KafkaClientError?
+    /// Whether an attempt to connect has ended with a reason of its own.
+    private var hasFailed = false
+    /// Where the names of hosts are looked up; tests set it.
+    var lookUps = HostLookUps.ofClients
 
     /// The cluster that the first metadata named.
     var clusterID: String?
@@ -61,6 +66,15 @@ final class ClientCore {
         )
     }
 
+    /// Like ``silence``, but no broker is blamed while none has been called yet.
+    var explainedSilence: KafkaClientError? {
+        guard silence != nil, let first = bootstrap.first,
+            bootstrap.allSatisfy({ lookUps.isLookingUp($0.host) }), !hasFailed
+        else { return silence }
+        let reason = NameFailure.unanswered(first.host).description
+        return .unreachable(addresses: bootstrap.map(\.description), reason: reason)
+    }
+
     /// Runs `body` on the loop after a pause.
     func after(_ pause: TimeAmount, _ body: @escaping () -> Void) {
         loop.assumeIsolated().scheduleTask(in: pause, body)
@@ -80,6 +94,7 @@ final class ClientCore {
                 address,
                 on: loop,
                 options: options,
+                lookUps: lookUps,
                 asksForLogin: doubtful.contains(address)
             ) { [self] in
                 silence = nil
@@ -106,6 +121,7 @@ final class ClientCore {
         case .failure(let error):
             if case .unreachable(_, let reason) = error, silence != nil {
                 silence = .unreachable(addresses: bootstrap.map(\.description), reason: reason)
+                hasFailed = true
             }
             links[address] = nil
         }

@@ -47,7 +47,7 @@ public final class ClusterClient: Sendable {
     ///
     /// That need not be a broker yet: systemd keeps the sockets of one that restarts.
     public var silence: KafkaClientError? {
-        get async { await onLoop { core, done in done(core.silence) } }
+        get async { await onLoop { core, done in done(core.explainedSilence) } }
     }
 
     /// Whether an answer was lost to a request that finds nothing to do when it is repeated.

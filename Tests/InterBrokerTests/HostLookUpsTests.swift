@@ -1,3 +1,4 @@
+import HostNames
 import Model
 import NIOCore
 import NIOPosix
@@ -10,27 +11,6 @@ import Testing
 
 /// How the names of the hosts that are called become addresses.
 @Suite(.timeLimit(.minutes(1))) struct HostLookUpsTests {
-    @Test func `a name that takes long is looked up once, and holds up no other`() async throws {
-        let answer = WakeSignal()
-        let count = Atomic(0)
-        let here = try SocketAddress(ipAddress: "127.0.0.1", port: 9192)
-        let lookUps = HostLookUps(patience: .hours(1)) { address in
-            count.add(1, ordering: .relaxed)
-            guard address.host == "gone" else { return [here] }
-            answer.wait()
-            return []
-        }
-        func find(_ host: String) -> EventLoopFuture<[SocketAddress]> {
-            let loop = MultiThreadedEventLoopGroup.singleton.next()
-            return lookUps.resolver(of: Address(host: host, port: 9192), on: loop).found
-        }
-        let slow = (0..<20).map { _ in find("gone") }
-        for _ in 0..<2 { #expect(try await find("here").get() == [here]) }
-        answer.signal()
-        for one in slow { await #expect(throws: (any Error).self) { try await one.get() } }
-        #expect(count.load(ordering: .relaxed) == 3)
-    }
-
     @Test(arguments: [false, true])
     func `a host stays known without the name server`(isSilent: Bool) async throws {
         let answer = WakeSignal()

@@ -12,6 +12,7 @@ import Testing
         "CSystemd": 2, "Systemd": 2, "Disk": 2, "CZlib": 2, "CSnappy": 2, "CLZ4": 2, "CZstd": 2,
         "Compression": 2, "Telemetry": 2, "CYAML": 2, "Settings": 2, "Security": 2,
         "COpenSSL": 2, "Cryptography": 2, "Certificates": 2, "TLS": 2, "CPCRE2": 2, "Patterns": 2,
+        "HostNames": 2,
         "RaftLog": 3, "Compaction": 3, "InterBroker": 3, "KafkaClient": 3, "Backup": 3, "Daemon": 3,
         "JournalHistory": 3, "CheckBack": 3, "ActivityLog": 3,
         "RaftHost": 4, "RaftTransport": 4, "ClusterView": 4,
@@ -89,7 +90,7 @@ import Testing
         "Compression -> CLZ4", "Compression -> CZstd", "Settings -> CYAML",
         "Compaction -> RaftLog", "RaftTransport -> RaftHost", "Cryptography -> COpenSSL",
         "Certificates -> COpenSSL", "Security -> Cryptography", "Patterns -> CPCRE2",
-        "TLS -> Cryptography",
+        "TLS -> Cryptography", "HostNames -> Systemd",
     ]
 
     @Test func `the pure floors know no clock, file, socket, thread or chance`() {
@@ -165,14 +166,14 @@ import Testing
                 "Glibc",
                 [
                     "Disk", "Settings", "Systemd", "Telemetry", "Daemon", "DaemonAssembly",
-                    "InterBroker", "TLS", "Activator", "CheckBack",
+                    "InterBroker", "TLS", "Activator", "CheckBack", "HostNames",
                 ]
             ),
             (
                 "NIOPosix",
                 [
                     "InterBroker", "KafkaClient", "BrokerServer", "Console", "RaftTransport",
-                    "DaemonAssembly",
+                    "DaemonAssembly", "HostNames",
                 ]
             ),
             (

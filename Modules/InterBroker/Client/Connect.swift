@@ -1,4 +1,5 @@
 import Glibc
+import HostNames
 import InterBrokerProtocol
 import Logging
 import Model

@@ -1,3 +1,4 @@
+import HostNames
 import Model
 import NIOCore
 import NIOPosix

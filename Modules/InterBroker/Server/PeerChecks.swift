@@ -1,3 +1,4 @@
+import HostNames
 public import InterBrokerProtocol
 public import Model
 public import Security

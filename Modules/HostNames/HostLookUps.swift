@@ -1,7 +1,7 @@
 import Glibc
-import Model
-import NIOCore
-import NIOPosix
+public import Model
+public import NIOCore
+public import NIOPosix
 import Synchronization
 import Systemd
 
@@ -15,12 +15,14 @@ import Systemd
 ///
 /// - Thread: any.
 /// - Invariant: one look-up of a host runs at a time.
-final class HostLookUps: Sendable {
+public final class HostLookUps: Sendable {
     /// Finds the sockets that an address stands for; none if that fails; may block.
-    typealias LookUp = @Sendable (Address) -> [SocketAddress]
+    public typealias LookUp = @Sendable (Address) -> [SocketAddress]
 
-    /// Those of this process.
-    static let shared = HostLookUps(HostLookUps.askSystem)
+    /// Those of this process for its peers.
+    public static let shared = HostLookUps(HostLookUps.askSystem)
+    /// Those of this process for its Kafka clients, which never use an old address.
+    public static let ofClients = HostLookUps(patience: nil, HostLookUps.askSystem)
 
     private struct Host {
         /// What the last look-up has found that has found anything.
@@ -39,20 +41,23 @@ final class HostLookUps: Sendable {
     private static let ageMax = TimeAmount.minutes(1)
 
     private let lookUp: LookUp
-    /// How long a look-up may take before the known addresses are used.
-    private let patience: TimeAmount
+    private let patience: TimeAmount?
     private let hosts = Mutex<[String: Host]>([:])
 
-    init(patience: TimeAmount = .milliseconds(100), _ lookUp: @escaping LookUp) {
+    /// Makes look-ups that know no host yet.
+    ///
+    /// - Parameter patience: how long a look-up may take before the known addresses are used; nil
+    ///   if none are kept.
+    public init(patience: TimeAmount? = .milliseconds(100), _ lookUp: @escaping LookUp) {
         self.patience = patience
         self.lookUp = lookUp
     }
 
     /// Begins to look up an address, or joins those who wait for it.
-    func resolver(of address: Address, on loop: any EventLoop) -> HostResolver {
+    public func resolver(of address: Address, on loop: any EventLoop) -> HostResolver {
         let promise = loop.makePromise(of: [SocketAddress].self)
         let host = ask(for: address.host, waiting: [promise])
-        if !host.known.isEmpty {
+        if let patience, !host.known.isEmpty {
             // A promise keeps its first result.
             let timer = loop.scheduleTask(deadline: host.askedAt + patience) {
                 [known = host.known] in
@@ -71,7 +76,7 @@ final class HostLookUps: Sendable {
     /// Looks up some of these hosts, those first that nobody has called for the longest time.
     ///
     /// Two followers may call each other for the first time when their leader has gone.
-    func prepare(_ names: [String]) {
+    public func prepare(_ names: [String]) {
         let names = Set(names).filter { (try? SocketAddress(ipAddress: $0, port: 0)) == nil }
         let times = hosts.withLock { hosts in
             names.map {
@@ -84,7 +89,12 @@ final class HostLookUps: Sendable {
     }
 
     /// The addresses that were last found for a host.
-    func known(_ name: String) -> [SocketAddress] { hosts.withLock { $0[name]?.known ?? [] } }
+    public func known(_ name: String) -> [SocketAddress] {
+        hosts.withLock { $0[name]?.known ?? [] }
+    }
+
+    /// Whether a look-up of a host runs.
+    public func isLookingUp(_ name: String) -> Bool { hosts.withLock { $0[name]?.waiting != nil } }
 
     private func ask(for name: String, waiting: [EventLoopPromise<[SocketAddress]>]) -> Host {
         let (host, isFirst) = hosts.withLock { hosts in
@@ -106,7 +116,7 @@ final class HostLookUps: Sendable {
             // Some systems say "no such name" when no name server answers, so that is not believed.
             if !found.isEmpty { host.known = found }
             let waiting = host.waiting.take() ?? []
-            hosts[name] = host
+            hosts[name] = patience == nil ? nil : host
             if hosts.count > Self.hostsMax {
                 let idle = hosts.filter { $0.value.waiting == nil }
                 let oldest = idle.min { $0.value.askedAt < $1.value.askedAt }
@@ -122,7 +132,7 @@ final class HostLookUps: Sendable {
     private struct UnknownHost: Error {}
 
     /// Asks the system's resolver, which blocks.
-    @Sendable static func askSystem(_ address: Address) -> [SocketAddress] {
+    @Sendable public static func askSystem(_ address: Address) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
@@ -147,17 +157,20 @@ final class HostLookUps: Sendable {
 }
 
 /// Gives NIO what one look-up finds.
-struct HostResolver: Resolver, Sendable {
-    let found: EventLoopFuture<[SocketAddress]>
+public struct HostResolver: Resolver, Sendable {
+    /// The addresses; it fails if there are none.
+    public let found: EventLoopFuture<[SocketAddress]>
 
-    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+    /// Those of IPv4.
+    public func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
         found.map { $0.filter { $0.protocol == .inet } }
     }
 
-    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+    /// Those of IPv6.
+    public func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
         found.map { $0.filter { $0.protocol == .inet6 } }
     }
 
     /// The system's resolver cannot be interrupted.
-    func cancelQueries() {}
+    public func cancelQueries() {}
 }
