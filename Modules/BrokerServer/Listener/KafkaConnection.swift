@@ -482,10 +482,10 @@ extension KafkaConnection {
             close(.unfinished(after: limits.requestTimeMax))
             return false
         }
-        let patience = broker.memory.isShort ? limits.shortTimeMax : limits.requestTimeMax
-        if unsentBytes == 0 || takenBytes - taken.bytes >= min(heldBytes / 8, 1 << 20) {
+        let pace = limits.readingPace(holding: heldBytes, isMemoryShort: broker.memory.isShort)
+        if unsentBytes == 0 || takenBytes - taken.bytes >= pace.bytes {
             taken = (now, takenBytes)
-        } else if taken.time + patience < now {
+        } else if taken.time + pace.time < now {
             close(.unread(bytes: unsentBytes))
             return false
         }

@@ -45,6 +45,15 @@ public struct ListenerLimits: Sendable {
         return min(frameBytesMax, max(memoryMax / 4, largest) + Self.headerBytesMax)
     }
 
+    /// How much of its answers a client has to take in which time, or its connection is closed.
+    ///
+    /// It would ask for the same again, and on a slow link never get any. So little is asked of it
+    /// while nobody needs the memory.
+    func readingPace(holding held: Int, isMemoryShort: Bool) -> (bytes: Int, time: TimeAmount) {
+        guard isMemoryShort else { return (min(held / 8, 32 << 10), requestTimeMax) }
+        return (min(held / 8, 1 << 20), shortTimeMax)
+    }
+
     /// The largest message that a request carries.
     var messageBytesMax: Int { requestBytesMax - Self.headerBytesMax }
 }

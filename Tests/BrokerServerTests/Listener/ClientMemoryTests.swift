@@ -304,6 +304,15 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a client on a slow link may go on reading while memory is not short`() {
+        let bytesPerSecond: Int64 = 64_000 / 8
+        for isShort in [false, true] {
+            let pace = ListenerLimits().readingPace(holding: 16 << 20, isMemoryShort: isShort)
+            let read = bytesPerSecond * pace.time.nanoseconds / 1_000_000_000
+            #expect((read >= pace.bytes) == !isShort)
+        }
+    }
+
     @Test func `a short answer that a socket holds does not take the room of a long one`() {
         let loop = EmbeddedEventLoop()
         let memory = ClientMemory(
