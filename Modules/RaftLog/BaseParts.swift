@@ -43,7 +43,7 @@ struct BaseParts {
         for (number, first) in firsts.enumerated() {
             let next = number + 1 < firsts.count ? firsts[number + 1] : nil
             let last = try last(of: first, before: next, countsBatches)
-            let before = try place(before: first, last, view)
+            let before = try place(before: first, view)
             if first == 1 { view.start = before }
             view.spans.append(try span(after: before, through: last))
         }
@@ -139,11 +139,7 @@ struct BaseParts {
     }
 
     /// The place before a segment: from its header or, if that is damaged, from what is around it.
-    private func place(
-        before first: LogIndex,
-        _ last: LogIndex,
-        _ view: GroupView
-    ) throws(RaftLogError) -> LogPoint {
+    private func place(before first: LogIndex, _ view: GroupView) throws(RaftLogError) -> LogPoint {
         let path = SegmentPath.of(directory, first, "entries")
         do throws(RaftLogError) {
             let bytes = try readingGroup { () throws(DiskError) in
@@ -157,9 +153,10 @@ struct BaseParts {
         } catch {
             guard case .damaged = error else { throw error }
             guard first == 1 else { return LogPoint(after: try reader(view).row(at: first - 1)) }
-            var view = view
-            view.spans = [GroupView.Span(first: first, last: last, firstOffset: 0)]
-            return LogBase.origin(identity, try reader(view).row(at: first).baseOffset)
+            // Nothing else tells where the base begins. Its first batch may be far behind that, and
+            // a consumer in between would be out of range, and might jump to the end. To begin too
+            // early is harmless: reads go on at the first batch, and the state knows of trims.
+            return LogBase.origin(identity, 0)
         }
     }
 }

@@ -60,6 +60,25 @@ import Testing
         }
     }
 
+    /// The first batch is gone, so the first row does not tell where the base begins.
+    @Test(arguments: [true, false], [0, 1])
+    func `a damaged header does not let the log begin later`(isAlone: Bool, rows: Int) throws {
+        let (harness, path) = try Self.thinned(isAlone: isAlone)
+        let records = try harness.readRecords()
+        try #require(harness.groups[1001]?.logStartOffset == 0 && records.first?.offset == 2)
+        try harness.close()
+        #expect(harness.files.flipBit(of: path, at: 20 * 8))
+        Self.damage(rows: 0..<rows, of: path, in: harness)
+        let again = try Harness(harness.files)
+        let log = try #require(again.groups[1001])
+        #expect(log.logStartOffset == 0)
+        #expect(try again.readRecords(from: 1) == records)
+        // The next base takes its beginning from this one.
+        try again.fillKeyed(segments: 2, from: 5, log)
+        #expect(try again.clean() != nil)
+        #expect(log.logStartOffset == 0)
+    }
+
     @Test(arguments: [1, 70, rowCount * EntryRow.diskBytes, Int.max, nil])
     func `rows that are cut off or missing are written again`(bytes: Int?) throws {
         let (harness, path) = try Self.thinned(isAlone: true)
