@@ -13,8 +13,8 @@ struct Health: ToolCommand {
         discussion: """
             For scripts. Ends with 0 if the cluster is healthy, with 1 if it serves all clients \
             and something is wrong, with 2 if some partitions cannot be used, with 69 if no \
-            broker answers, and with 77 if not all of the cluster can be seen: the user lacks \
-            rights, or some brokers lack the listener. \
+            broker answers at the address that it advertises, and with 77 if not all of the \
+            cluster can be seen: the user lacks rights, or some brokers lack the listener. \
             `martlet cluster doctor` says what to do.
             """
     )
