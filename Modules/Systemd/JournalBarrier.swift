@@ -32,17 +32,11 @@ enum JournalBarrier {
                 let flags = Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
                 isSent = send(descriptor, "", 0, flags) == 0
             }
-            if isSent, unread(descriptor) == 0 { return true }
+            if isSent, SocketQueue.bytes(of: descriptor) == 0 { return true }
             // Nothing reports that a datagram was read, so this asks again and again; it takes some
             // tenths of a millisecond.
             usleep(200)
         } while ContinuousClock.now < end
         return false
-    }
-
-    /// How much of what was sent on the socket has not been read yet.
-    private static func unread(_ descriptor: Int32) -> Int32 {
-        var bytes: Int32 = 0
-        return ioctl(descriptor, UInt(TIOCOUTQ), &bytes) == 0 ? bytes : 0
     }
 }

@@ -102,8 +102,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var requestStart: NIODeadline?
     /// Answers that the socket has taken, in bytes since the connection was made.
     private var takenBytes = 0
-    /// When the client had last taken a fair part of what is unsent, and `takenBytes` then.
-    private var taken = (time: NIODeadline.now(), bytes: 0)
+    /// How far the client was when it had last taken a fair part of what is unsent.
+    private var taken = ReadingMark(time: .now(), taken: 0, queued: 0)
 
     init(broker: Broker, peer: String, at listener: ClientListener, limits: ListenerLimits) {
         self.broker = broker
@@ -461,7 +461,7 @@ extension KafkaConnection {
     private func watch() {
         guard !isWatched, requestStart != nil || unsentBytes > 0 || isLoggingIn else { return }
         isWatched = true
-        taken = (lastActivity, takenBytes)
+        taken = ReadingMark(time: lastActivity, taken: takenBytes, on: context?.channel)
         broker.watch.add(self)
     }
 
@@ -482,9 +482,11 @@ extension KafkaConnection {
             close(.unfinished(after: limits.requestTimeMax))
             return false
         }
-        let pace = limits.readingPace(holding: heldBytes, isMemoryShort: broker.memory.isShort)
-        if unsentBytes == 0 || takenBytes - taken.bytes >= pace.bytes {
-            taken = (now, takenBytes)
+        let isShort = broker.memory.isShort
+        let pace = limits.readingPace(holding: heldBytes, isMemoryShort: isShort)
+        let mark = ReadingMark(time: now, taken: takenBytes, on: context?.channel)
+        if unsentBytes == 0 || mark.bytes(since: taken, isMemoryShort: isShort) >= pace.bytes {
+            taken = mark
         } else if taken.time + pace.time < now {
             close(.unread(bytes: unsentBytes))
             return false

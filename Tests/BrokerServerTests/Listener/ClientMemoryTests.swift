@@ -313,6 +313,14 @@ import Testing
         }
     }
 
+    @Test func `what leaves the queue of a socket counts as read while memory is not short`() {
+        let before = ReadingMark(time: .now(), taken: 600_000, queued: 500_000)
+        let later = ReadingMark(time: .now(), taken: 600_000, queued: 260_000)
+        #expect(later.bytes(since: before, isMemoryShort: false) == 240_000)
+        #expect(later.bytes(since: before, isMemoryShort: true) == 0)
+        #expect(later.bytes(since: later, isMemoryShort: false) == 0)
+    }
+
     @Test func `a short answer that a socket holds does not take the room of a long one`() {
         let loop = EmbeddedEventLoop()
         let memory = ClientMemory(
