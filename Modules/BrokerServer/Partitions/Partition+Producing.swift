@@ -149,6 +149,9 @@ extension Partition {
         // failed, so it sends nothing, and its commit waits until the transaction's time is over.
         case .outOfOrder where lateBatches.followsReuse(producer):
             produces.end(ticket, .failed(.unknownProducerID))
+        // A transaction is only aborted after error 45; without one, records could be doubled.
+        case .outOfOrder where producer.kind == .plain && recentRejections.mayBeElsewhere():
+            produces.end(ticket, .failed(.notEnoughReplicas))
         case .outOfOrder: produces.end(ticket, .failed(.outOfOrderSequenceNumber))
         // Earlier batches may still come, so the producer has to retry. It begins with its oldest
         // batch, which is then accepted. `judge` handles the other two verdicts itself.

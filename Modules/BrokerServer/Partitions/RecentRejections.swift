@@ -14,6 +14,21 @@ struct RecentRejections {
     /// The oldest rejected batch of each producer.
     private var oldest: [Int64: (batch: ProducerBatch, deadline: NIODeadline)] = [:]
     private var lastNoted = NIODeadline.distantPast
+    /// Whether the last leader that this replica has known was another one.
+    private var wasLedElsewhere = false
+    /// When this replica last took over from another one.
+    private var takenOver = NIODeadline.distantPast
+
+    /// Notes that the partition has a leader.
+    mutating func noteLeader(isHere: Bool, at now: NIODeadline = .now()) {
+        if isHere, wasLedElsewhere { takenOver = now }
+        wasLedElsewhere = !isHere
+    }
+
+    /// Whether a former leader may have rejected a batch of any producer a moment ago.
+    ///
+    /// librdkafka sometimes sends the next batch to the new leader before it repeats that one.
+    func mayBeElsewhere(at now: NIODeadline = .now()) -> Bool { now < takenOver + Self.memory }
 
     /// Remembers a batch; if an earlier one is remembered, keeps that one longer instead.
     mutating func note(_ batch: ProducerBatch, at now: NIODeadline = .now()) {

@@ -62,6 +62,26 @@ import Testing
         #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
     }
 
+    @Test func `a batch that the former leader has turned away leaves no gap`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        #expect(try produce([0, 2], at: manual) == [KafkaError.none, .outOfOrderSequenceNumber])
+        let (group, manager) = (partition.identity.group, manual.broker.manager)
+        let news = Message(
+            type: .heartbeat,
+            to: partition.identity.node,
+            from: NodeID(owner: 2, incarnation: 1),
+            term: partition.leadership.term + 1
+        )
+        manager.receive([ReceivedMessage(group: group, message: news, chain: nil)])
+        manual.settle()
+        manager.campaign(group)
+        manual.settle()
+        #expect(try produce([2], at: manual) == [Self.again])
+        #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
+    }
+
     private func batch(_ sequence: Int32, of producer: Int64 = 1) -> ProducerBatch {
         ProducerBatch(producerID: producer, epoch: 0, firstSequence: sequence, recordCount: 1)
     }
