@@ -150,7 +150,8 @@ extension Partition {
         case .outOfOrder where lateBatches.followsReuse(producer):
             produces.end(ticket, .failed(.unknownProducerID))
         // A transaction is only aborted after error 45; without one, records could be doubled.
-        case .outOfOrder where producer.kind == .plain && recentRejections.mayBeElsewhere():
+        case .outOfOrder
+        where producer.kind == .plain && recentRejections.mayBeElsewhere(producer.producerID):
             produces.end(ticket, .failed(.notEnoughReplicas))
         case .outOfOrder: produces.end(ticket, .failed(.outOfOrderSequenceNumber))
         // Earlier batches may still come, so the producer has to retry. It begins with its oldest

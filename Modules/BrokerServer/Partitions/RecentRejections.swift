@@ -8,6 +8,8 @@ import NIOCore
 struct RecentRejections {
     /// How long a producer may take to come again.
     static let memory = TimeAmount.seconds(10)
+    /// How long a producer may take to fill a gap, if it comes long after a change of leader.
+    static let gapPatience = TimeAmount.seconds(2)
     /// How many producers are remembered; more than that are all forgotten.
     static let producersMax = 10_000
 
@@ -18,17 +20,26 @@ struct RecentRejections {
     private var wasLedElsewhere = false
     /// When this replica last took over from another one.
     private var takenOver = NIODeadline.distantPast
+    /// Since when each producer has left a gap; only if this replica has taken over.
+    private var gaps: [Int64: NIODeadline] = [:]
 
     /// Notes that the partition has a leader.
     mutating func noteLeader(isHere: Bool, at now: NIODeadline = .now()) {
-        if isHere, wasLedElsewhere { takenOver = now }
+        if isHere, wasLedElsewhere { (takenOver, gaps) = (now, [:]) }
         wasLedElsewhere = !isHere
     }
 
-    /// Whether a former leader may have rejected a batch of any producer a moment ago.
+    /// Notes a producer's gap, and says whether a former leader may have rejected what is missing.
     ///
     /// librdkafka sometimes sends the next batch to the new leader before it repeats that one.
-    func mayBeElsewhere(at now: NIODeadline = .now()) -> Bool { now < takenOver + Self.memory }
+    /// A producer that has paused hears of the new leader only then, however late that is.
+    mutating func mayBeElsewhere(_ producerID: Int64, at now: NIODeadline = .now()) -> Bool {
+        guard takenOver != .distantPast else { return false }
+        if gaps.count >= Self.producersMax { gaps.removeAll() }
+        let since = gaps[producerID] ?? now
+        (gaps[producerID], lastNoted) = (since, now)
+        return now < max(takenOver + Self.memory, since + Self.gapPatience)
+    }
 
     /// Remembers a batch; if an earlier one is remembered, keeps that one longer instead.
     mutating func note(_ batch: ProducerBatch, at now: NIODeadline = .now()) {
@@ -45,11 +56,13 @@ struct RecentRejections {
     /// Forgets a producer: its next batch is the one that was expected.
     mutating func forget(_ producerID: Int64) {
         if !oldest.isEmpty { oldest.removeValue(forKey: producerID) }
+        if !gaps.isEmpty { gaps.removeValue(forKey: producerID) }
     }
 
     /// Gives the memory back when nothing was rejected for longer than any client pauses.
     mutating func forgetIfOld(at now: @autoclosure () -> NIODeadline = .now()) {
-        if !oldest.isEmpty, now() > lastNoted + .minutes(10) { oldest = [:] }
+        if oldest.isEmpty, gaps.isEmpty { return }
+        if now() > lastNoted + .minutes(10) { (oldest, gaps) = ([:], [:]) }
     }
 
     /// Whether a producer is remembered still.

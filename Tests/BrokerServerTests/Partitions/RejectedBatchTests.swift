@@ -101,6 +101,22 @@ import Testing
         #expect(rejections.contains(Int64(RecentRejections.producersMax), at: now))
     }
 
+    @Test func `a producer that hears late of a new leader has time to fill its gap`() {
+        var rejections = RecentRejections()
+        let now = NIODeadline.now()
+        func waits(_ producer: Int64, after seconds: Int64) -> Bool {
+            rejections.mayBeElsewhere(producer, at: now + .seconds(seconds))
+        }
+        rejections.noteLeader(isHere: true, at: now)
+        #expect(!waits(1, after: 0))
+        rejections.noteLeader(isHere: false, at: now)
+        rejections.noteLeader(isHere: true, at: now)
+        #expect(waits(1, after: 0) && waits(1, after: 9) && !waits(1, after: 10))
+        #expect(waits(2, after: 60) && waits(2, after: 61) && !waits(2, after: 62))
+        rejections.forget(2)
+        #expect(waits(2, after: 63))
+    }
+
     @Test func `nobody waits for ever for a batch that does not come again`() {
         var rejections = RecentRejections()
         let now = NIODeadline.now()
