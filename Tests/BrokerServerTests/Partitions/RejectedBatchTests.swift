@@ -47,16 +47,9 @@ import Testing
         manual.createTopic("t")
         let partition = try #require(manual.broker.shard.table.partition("t", 0))
         #expect(try produce([0], at: manual) == [KafkaError.none])
-        let (group, manager) = (partition.identity.group, manual.broker.manager)
-        let news = Message(
-            type: .heartbeat,
-            to: partition.identity.node,
-            from: NodeID(owner: 2, incarnation: 1),
-            term: partition.leadership.term + 1
-        )
-        manager.receive([ReceivedMessage(group: group, message: news, chain: nil)])
+        announceOtherLeader(of: partition, at: manual)
         #expect(try produce([1], at: manual) == [.notLeaderOrFollower])
-        manager.campaign(group)
+        manual.broker.manager.campaign(partition.identity.group)
         manual.settle()
         #expect(try produce([2], at: manual) == [Self.again])
         #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
@@ -67,6 +60,16 @@ import Testing
         manual.createTopic("t")
         let partition = try #require(manual.broker.shard.table.partition("t", 0))
         #expect(try produce([0, 2], at: manual) == [KafkaError.none, .outOfOrderSequenceNumber])
+        announceOtherLeader(of: partition, at: manual)
+        manual.settle()
+        manual.broker.manager.campaign(partition.identity.group)
+        manual.settle()
+        #expect(try produce([2], at: manual) == [Self.again])
+        #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
+    }
+
+    /// Lets a partition hear of a leader of the next term.
+    private func announceOtherLeader(of partition: Partition, at manual: ManualBroker) {
         let (group, manager) = (partition.identity.group, manual.broker.manager)
         let news = Message(
             type: .heartbeat,
@@ -75,11 +78,6 @@ import Testing
             term: partition.leadership.term + 1
         )
         manager.receive([ReceivedMessage(group: group, message: news, chain: nil)])
-        manual.settle()
-        manager.campaign(group)
-        manual.settle()
-        #expect(try produce([2], at: manual) == [Self.again])
-        #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
     }
 
     private func batch(_ sequence: Int32, of producer: Int64 = 1) -> ProducerBatch {
