@@ -66,9 +66,12 @@ enum RepairMessage {
     }
 
     /// Answers that a snapshot stands for the entries here; a daemon of another release ignores it.
+    ///
+    /// With `reject` a leader adds that the group can do without the replica that has asked.
     static func isCompacted(_ last: LogIndex, from: Replica, to node: NodeID) -> Message {
         var message = answer([], from: from, to: node)
         message.index = last
+        message.reject = from.canDoWithout(node)
         message.commit = from.core.commit
         return message
     }
@@ -94,7 +97,7 @@ extension RaftManager {
             replica.repairs.entries.removeAll { $0.damage.last < first }
         }
         if ticks % 10 == 0 { replica.leaveDeletedDamageBehind() }
-        let others = replica.members.filter { $0 != replica.nodeID }
+        let others = replica.repairSources
         guard !others.isEmpty else { return }
         let count = min(replica.repairs.entries.count, Repairs.requestsMax)
         var run: ClosedRange<LogIndex>?
@@ -112,8 +115,11 @@ extension RaftManager {
             replica.repairs.entries[place].attempts += 1
             replica.repairs.entries[place].ticksLeft = min(longest, first << min(rounds, 8))
             // What is applied and nobody has any more comes with the records before their logs.
-            guard !left.isEmpty || entry.damage.last > replica.applied else { continue }
-            let asked = left.isEmpty ? others : left
+            let isApplied = entry.damage.last <= replica.applied
+            guard !left.isEmpty || !isApplied else { continue }
+            // The leader's answer tells whether to go on waiting.
+            let asksAll = left.isEmpty || (!isApplied && entry.isHopeless(askedOf: others.count))
+            let asked = asksAll ? others : left
             let node = asked[entry.attempts % asked.count]
             let last = replica.repairs.lastWanted(with: entry, commit: replica.commit)
             let wanted = entry.damage.index...max(last, entry.damage.index)
@@ -129,7 +135,7 @@ extension RaftManager {
     func receiveRepair(_ received: ReceivedMessage) {
         let message = received.message
         guard let replica = table[received.group], message.to == replica.nodeID,
-            !replica.isSuspect, replica.members.contains(message.from)
+            !replica.isSuspect, replica.repairSources.contains(message.from)
         else { return }
         if message.type == .append {
             if RepairMessage.isAboutState(message) { return replica.takeFirstState(received) }
@@ -200,7 +206,8 @@ extension RaftManager {
         while mayReadForOthers, let group = groupsWithQuestions.popFirst() {
             guard let replica = table[group],
                 let question = replica.repairs.postponedQuestion.take(),
-                !replica.isStopped, !replica.isSuspect, replica.members.contains(question.from)
+                !replica.isStopped, !replica.isSuspect,
+                replica.repairSources.contains(question.from)
             else { continue }
             answer(question, of: replica)
         }
@@ -227,7 +234,8 @@ extension RaftManager {
     ///
     /// Once all others have said so, a replica that has yet to apply the entry is let go. It has
     /// committed what that snapshot holds, so it would not take it; whoever places replicas has it
-    /// filled anew.
+    /// filled anew. The members that it knows may have left long ago, and never answer. So it is
+    /// also let go if it has asked often enough, and the leader can do without it.
     private func noteCompacted(_ answer: Message, _ replica: Replica) {
         let (gone, entries) = (answer.index, replica.repairs.entries)
         var found = entries.firstIndex { $0.damage.last == gone }
@@ -242,10 +250,12 @@ extension RaftManager {
             replica.repairs.entries[place].ticksLeft = 0
         }
         let entry = replica.repairs.entries[place]
-        guard
-            replica.members.allSatisfy({ $0 == replica.nodeID || entry.compacted[$0] != nil }),
-            entry.damage.last > replica.applied
-        else { return }
+        let others = replica.repairSources
+        let isGone = !replica.members.isEmpty && others.allSatisfy { entry.compacted[$0] != nil }
+        let isLetGo =
+            answer.reject && answer.from == replica.core.leader
+            && entry.isHopeless(askedOf: others.count)
+        guard isGone || isLetGo, entry.damage.last > replica.applied else { return }
         let next = max(entry.damage.index, replica.applied + 1)
         let reason = "entry \(next) is damaged, and the others have only a snapshot of it"
         LogLines.damaged(replica, reason, logger)

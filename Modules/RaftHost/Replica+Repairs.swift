@@ -161,6 +161,24 @@ extension Replica {
         return true
     }
 
+    /// The other replicas that are asked for damaged entries: the members, and the leader.
+    ///
+    /// A replica that waits at a damaged entry applies no change of members behind it. So it may
+    /// know former members only, or none if it has just joined.
+    var repairSources: [NodeID] {
+        var nodes = members
+        if core.leader != .none, !nodes.contains(core.leader) { nodes.append(core.leader) }
+        return nodes.filter { $0 != nodeID }
+    }
+
+    /// Whether this replica leads, and all voters but the given one answer and are whole.
+    func canDoWithout(_ node: NodeID) -> Bool {
+        guard leadership.isLeader else { return false }
+        return voters.filter { $0 != node && $0 != nodeID }.allSatisfy {
+            progress(of: $0)?.isActive == true && !manager.needsRepair($0, self)
+        }
+    }
+
     /// Whether no other replica can have what this one has lost.
     public var isOnlyCopy: Bool { configuration.voters == [nodeID] && members == [nodeID] }
 
