@@ -18,6 +18,8 @@ import Systemd
 public final class HostLookUps: Sendable {
     /// Finds the sockets that an address stands for; none if that fails; may block.
     public typealias LookUp = @Sendable (Address) -> [SocketAddress]
+    /// Runs a job on a new thread; false if the system gives none.
+    typealias StartThread = @Sendable (@escaping @Sendable () -> Void) -> Bool
 
     /// Those of this process for its peers.
     public static let shared = HostLookUps(HostLookUps.askSystem)
@@ -41,6 +43,7 @@ public final class HostLookUps: Sendable {
     private static let ageMax = TimeAmount.minutes(1)
 
     private let lookUp: LookUp
+    private let startThread: StartThread
     private let patience: TimeAmount?
     private let hosts = Mutex<[String: Host]>([:])
 
@@ -48,8 +51,20 @@ public final class HostLookUps: Sendable {
     ///
     /// - Parameter patience: how long a look-up may take before the known addresses are used; nil
     ///   if none are kept.
-    public init(patience: TimeAmount? = .milliseconds(100), _ lookUp: @escaping LookUp) {
+    public convenience init(
+        patience: TimeAmount? = .milliseconds(100),
+        _ lookUp: @escaping LookUp
+    ) {
+        self.init(
+            patience: patience,
+            startThread: { NamedThread.tryToStart(name: "host look-up", $0) == 0 },
+            lookUp: lookUp
+        )
+    }
+
+    init(patience: TimeAmount?, startThread: @escaping StartThread, lookUp: @escaping LookUp) {
         self.patience = patience
+        self.startThread = startThread
         self.lookUp = lookUp
     }
 
@@ -105,12 +120,16 @@ public final class HostLookUps: Sendable {
             hosts[name] = host
             return (host, isFirst)
         }
-        if isFirst { NamedThread.start(name: "host look-up") { self.answer(name) } }
+        guard isFirst else { return host }
+        let isStarted = startThread {
+            self.answer(name, found: self.lookUp(Address(host: name, port: 0)))
+        }
+        // Other processes may have used up a shared limit of tasks: then this look-up has failed.
+        if !isStarted { answer(name, found: []) }
         return host
     }
 
-    private func answer(_ name: String) {
-        let found = lookUp(Address(host: name, port: 0))
+    private func answer(_ name: String, found: [SocketAddress]) {
         let (known, waiting) = hosts.withLock { hosts in
             var host = hosts[name] ?? Host()
             // Some systems say "no such name" when no name server answers, so that is not believed.

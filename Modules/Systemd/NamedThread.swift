@@ -18,6 +18,14 @@ public enum NamedThread {
     ///
     /// The thread takes no signals, so that they go to those who wait for them.
     public static func start(name: String, _ body: @escaping @Sendable () -> Void) {
+        let failure = tryToStart(name: name, body)
+        precondition(failure == 0, "cannot start the thread \(name): errno \(failure)")
+    }
+
+    /// The same, for work that a daemon can do without if the system has no thread for it now.
+    ///
+    /// - Returns: 0, or the `errno` value that says why `body` does not run.
+    public static func tryToStart(name: String, _ body: @escaping @Sendable () -> Void) -> Int32 {
         var all = sigset_t()
         var before = sigset_t()
         sigfillset(&all)
@@ -37,7 +45,11 @@ public enum NamedThread {
             },
             start.toOpaque()
         )
-        precondition(failure == 0, "cannot start the thread \(name): errno \(failure)")
+        guard failure == 0 else {
+            start.release()
+            return failure
+        }
         pthread_detach(thread)
+        return 0
     }
 }

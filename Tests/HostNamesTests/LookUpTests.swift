@@ -1,10 +1,11 @@
-import HostNames
 import Model
 import NIOCore
 import NIOPosix
 import Synchronization
 import Systemd
 import Testing
+
+@testable import HostNames
 
 /// How names become addresses.
 @Suite(.timeLimit(.minutes(1))) struct LookUpTests {
@@ -27,6 +28,27 @@ import Testing
         answer.signal()
         for one in slow { await #expect(throws: (any Error).self) { try await one.get() } }
         #expect(count.load(ordering: .relaxed) == 3)
+    }
+
+    @Test func `without a thread the last addresses are used`() async throws {
+        let count = Atomic(0)
+        let there = try SocketAddress(ipAddress: "192.0.2.1", port: 1)
+        let lookUps = HostLookUps(
+            patience: .hours(1),
+            startThread: { job in
+                guard count.add(1, ordering: .relaxed).oldValue == 0 else { return false }
+                NamedThread.start(name: "look-up", job)
+                return true
+            },
+            lookUp: { _ in [there] }
+        )
+        func find(_ host: String) -> EventLoopFuture<[SocketAddress]> {
+            let loop = MultiThreadedEventLoopGroup.singleton.next()
+            return lookUps.resolver(of: Address(host: host, port: 1), on: loop).found
+        }
+        for _ in 0..<2 { #expect(try await find("b1").get() == [there]) }
+        await #expect(throws: (any Error).self) { try await find("b2").get() }
+        #expect(!lookUps.isLookingUp("b2"))
     }
 
     @Test func `without patience no old address is used`() async throws {
