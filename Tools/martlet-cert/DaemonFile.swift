@@ -31,6 +31,9 @@ struct DaemonFile {
         return nil
     }
 
+    /// Whether other machines may reach the daemon by IPv6.
+    var listensOnIPv6: Bool { settings.listensOnIPv6 }
+
     /// Adds the keys that are missing or off, or says which ones there are to add.
     ///
     /// - Returns: whether the file has changed.

@@ -280,8 +280,11 @@ struct Install: ToolCommand {
     private func installSettings(_ daemons: [Daemon], filesAt prefix: String) throws -> Bool {
         var isChanged = false
         for (name, text, file) in daemons {
+            // `cert init` cannot tell from a host's name that clients will come by IPv6.
+            let everywhere = file?.listensOnIPv6 == true ? "\"[::]:" : "\"0.0.0.0:"
             let fragment = SettingsText(
-                text.replacing("\(DaemonFragment.folder)/", with: prefix)
+                text.replacing("\"0.0.0.0:", with: everywhere)
+                    .replacing("\(DaemonFragment.folder)/", with: prefix)
                     .replacing("mode: optional", with: "mode: \(peers.rawValue)")
             )
             guard let file else {

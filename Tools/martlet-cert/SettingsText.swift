@@ -35,6 +35,14 @@ struct SettingsText {
         return Set(own.compactMap { Int(Self.value($0).split(separator: ":").last ?? "") })
     }
 
+    /// Whether other machines may reach one of the `listeners` by IPv6.
+    var listensOnIPv6: Bool {
+        guard let group = place(of: "listeners") else { return false }
+        return lines[group].filter { Self.isContent($0) }.contains { line in
+            Self.value(line).replacing("[::1]", with: "").contains { $0 == "[" }
+        }
+    }
+
     // MARK: Adding
 
     /// Adds keys with what belongs to them, as far as they are missing, off or empty.
