@@ -99,6 +99,9 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whether the medium could not give back what is stored there.
     public var isUnreadable: Bool { operation == .read && code == EIO }
 
+    /// Whether a file cannot be opened since its file system is read-only, or has shut down.
+    public var isOfFailedFileSystem: Bool { operation == .open && (code == EROFS || code == EIO) }
+
     /// Whether another process holds the lock.
     public var isHeldByAnother: Bool { code == EWOULDBLOCK }
 

@@ -30,6 +30,18 @@ extension LogWriter {
         return true
     }
 
+    /// Throws if the file system takes no writes any more; writes nothing.
+    ///
+    /// An idle daemon would otherwise count as healthy until its next write, which may be days
+    /// away. After an error, ext4 and XFS do not show that state in the flags of the mount.
+    func checkFileSystem() throws(DiskError) {
+        do throws(DiskError) {
+            _ = try files.open("\(root)/\(DataDirectory.name)", .write)
+        } catch {
+            if error.isOfFailedFileSystem { throw error }
+        }
+    }
+
     private func hasFile(_ name: String) -> Bool {
         (try? files.kind(of: "\(root)/\(name)")) == .file
     }

@@ -142,10 +142,13 @@ extension LogDirectory {
     /// Tries again what had to wait for room, says on the disk where an idle log ends, and has
     /// entries written to segments that wait for others; to be called about once a second.
     ///
-    /// It also notices if the directory or its write-ahead log was taken away: that is a failure.
+    /// It also notices if the directory or its write-ahead log was taken away, or if the file
+    /// system has become read-only: that is a failure.
     public func tryAgain() {
         writer.step { [lock] (writer) throws(DiskError) in
-            if writer.checkPlace(lock) { try writer.tryAgain() }
+            guard writer.checkPlace(lock) else { return }
+            try writer.checkFileSystem()
+            try writer.tryAgain()
         }
     }
 }

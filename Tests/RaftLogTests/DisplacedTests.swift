@@ -36,6 +36,15 @@ import Testing
         #expect(try entriesAfterCrash(harness) == 3)
     }
 
+    @Test func `an idle writer ends when its file system has failed`() throws {
+        let harness = try started()
+        harness.files.cut(at: harness.files.changeCount + 1)
+        try? harness.files.makeDirectory("/elsewhere")
+        harness.directory.tryAgain()
+        harness.run()
+        #expect(harness.failure.value?.description.contains("open \(Harness.root)/") == true)
+    }
+
     @Test func `the same holds if the next file is missed first`() throws {
         let harness = try started()
         let log = try #require(harness.groups[1001])
