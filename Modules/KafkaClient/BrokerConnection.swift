@@ -37,8 +37,12 @@ final class BrokerConnection: ChannelInboundHandler {
     let options: ClientOptions
     private var context: ChannelHandlerContext?
     private var received = ByteBuffer()
-    /// When the last bytes have come.
-    private var lastRead = NIODeadline.distantPast
+    /// When the last bytes have come, or the broker has taken some that had to wait.
+    private var lastProgress = NIODeadline.distantPast
+    /// How far the kernel was with the requests at the last look.
+    private var sent = SendProgress()
+    /// Takes that look; tests set it.
+    var lookAtKernel: (any Channel) -> SendProgress = { SendProgress(of: $0) }
     private var awaited = CircularBuffer<Awaited>()
     private var renewal = Renewal.none
     /// What waits for the next login.
@@ -211,15 +215,18 @@ final class BrokerConnection: ChannelInboundHandler {
             // answers unread. That time is not the broker's.
             let delay = loop.now - due
             if delay > .seconds(1) {
-                lastRead = min(lastRead + delay, loop.now)
+                lastProgress = min(lastProgress + delay, loop.now)
                 for index in awaited.indices {
                     awaited[index].deadline = awaited[index].deadline + delay
                 }
             }
-            guard let first = awaited.first else { return }
-            // On a slow link a long answer takes its time, and so does a long queue of requests.
-            // Another try would be no faster.
-            guard max(first.deadline, lastRead + first.timeout) > loop.now else {
+            guard let first = awaited.first, let channel = self.context?.channel else { return }
+            let earlier = sent
+            sent = lookAtKernel(channel)
+            if sent.hasMoved(since: earlier) { lastProgress = loop.now }
+            // On a slow link a long request or answer takes its time, and so does a long queue of
+            // requests. Another try would be no faster.
+            guard max(first.deadline, lastProgress + first.timeout) > loop.now else {
                 return fail(.timedOut("\(address) has not answered \(first.api)"))
             }
             watch()
@@ -248,7 +255,7 @@ final class BrokerConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        lastRead = context.eventLoop.now
+        lastProgress = context.eventLoop.now
         var bytes = unwrapInboundIn(data)
         if received.readableBytes == 0 { received = bytes } else { received.writeBuffer(&bytes) }
         takeFrames()

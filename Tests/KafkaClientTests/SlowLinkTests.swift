@@ -85,4 +85,28 @@ import Testing
         #expect(connection.isClosed)
         _ = try channel.finish(acceptAlreadyClosed: true)
     }
+
+    @Test(arguments: [true, false])
+    func `a connection is kept while a long request goes out`(hasBacklog: Bool) throws {
+        var options = ClientOptions()
+        options.requestTimeout = .seconds(3)
+        let address = Address(host: "127.0.0.1", port: 9092)
+        let connection = BrokerConnection(address: address, options: options)
+        let loop = EmbeddedEventLoop()
+        let channel = EmbeddedChannel(handler: connection, loop: loop)
+        // The broker takes bytes for ten seconds, and never answers.
+        var looks = 0
+        connection.lookAtKernel = { _ in
+            looks += 1
+            return SendProgress(acknowledged: min(looks, 20) * 1000, unsent: hasBacklog ? 1000 : 0)
+        }
+        connection.send(.produce, version: 3) { _, _ in
+        } completion: { _ in
+        }
+        for _ in 0..<20 { loop.advanceTime(by: .milliseconds(500)) }
+        #expect(connection.isClosed == !hasBacklog)
+        for _ in 0..<8 { loop.advanceTime(by: .milliseconds(500)) }
+        #expect(connection.isClosed)
+        _ = try channel.finish(acceptAlreadyClosed: true)
+    }
 }
