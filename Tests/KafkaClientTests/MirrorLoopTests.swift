@@ -134,6 +134,30 @@ extension MirrorLoop {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror that is to end does not wait for a topic that is hidden now`() async throws
+    {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        try await ClusterClientTests.send(["a"], over: source)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+            state.mischief = { [unowned state] api, _ in
+                guard api == .fetch else { return .none }
+                state.hiddenTopics = ["orders"]
+                return .refuse(.topicAuthorizationFailed)
+            }
+        }
+        let failure = await #expect(throws: ToolFailure.self) {
+            var loop = try await MirrorLoop.ofAll(from: source, to: target)
+            loop.pauses.retry = .milliseconds(20)
+            try await loop.run()
+        }
+        #expect(failure?.message == "not copied: orders")
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror forgets topics that are gone`() async throws {
         let (there, source) = try await ClusterClientTests.setUp()
         let (here, target) = try await ClusterClientTests.setUp()

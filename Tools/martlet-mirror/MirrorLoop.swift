@@ -152,7 +152,7 @@ struct MirrorLoop {
         topics.giveUp(partition.topic, "\(partition): \(failure.error)")
     }
 
-    /// Looks until both clusters answer and there is something to copy.
+    /// Looks until both clusters answer and there is something to copy; once, if it is to end.
     private mutating func lookAgain() async throws -> MirroredTopics.Found {
         while true {
             try await Task.sleep(for: pauses.retry)
@@ -165,11 +165,12 @@ struct MirrorLoop {
                 let found = try await topics.look(after: positions)
                 if !found.partitions.isEmpty { return found }
             } catch {
-                guard error.isPassing else { throw error }
+                guard error.isPassing, !endsWhenCopied else { throw error }
                 say("martlet mirror: \(error)")
                 continue
             }
-            guard topics.givenUp.isEmpty || !topics.leaderless.isEmpty else {
+            if endsWhenCopied, !lacking.isEmpty { throw ToolFailure(.refused, notCopied) }
+            guard !endsWhenCopied, topics.givenUp.isEmpty || !topics.leaderless.isEmpty else {
                 throw ToolFailure(.refused, "no topic is left that can be copied")
             }
         }
