@@ -61,6 +61,24 @@ extension CopyTests {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror goes on with a topic when its rights are given back`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let (orders, all) = (PartitionName("orders", 0), TopicChoice([]))
+        var topics = MirroredTopics(from: source, to: target, all, replicationFactor: nil)
+        for broker in [there, here] { await broker.with { $0.topicRights = 0 } }
+        topics.leaveOut(orders, after: .refused(.topicAuthorizationFailed, message: nil))
+        for broker in [there, here] {
+            #expect(try await topics.look().partitions.isEmpty)
+            #expect(topics.lacking == ["orders"])
+            await broker.with { $0.topicRights = .max }
+        }
+        #expect(try await topics.look().partitions == [orders])
+        #expect(topics.lacking.isEmpty)
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror that runs waits for a new certificate or token`() {
         #expect(KafkaClientError.encryption(address: "b1:9094", reason: "expired").isPassing)
         #expect(KafkaClientError.login(address: "b1:9093", reason: "expired").isPassing)

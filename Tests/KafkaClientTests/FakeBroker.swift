@@ -40,6 +40,8 @@ final class FakeBroker: Sendable {
         var topics: [String: [Partition]] = [:]
         /// The topics that a client which names them may not describe.
         var hiddenTopics: Set<String> = []
+        /// What a client is told that it may do with topics: Kafka's bit for each operation.
+        var topicRights = Int32.max
         /// The topics whose settings may not be read.
         var hiddenSettings: Set<String> = []
         /// The settings that all topics share, after each change; the last ones count.

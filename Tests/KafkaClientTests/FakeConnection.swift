@@ -242,6 +242,9 @@ final class FakeConnection: ChannelInboundHandler {
             var topic = MetadataResponse.MetadataResponseTopic()
             topic.topicId = name == "orders" ? state.ordersID : state.otherIDs[name] ?? .zero
             topic.name = name
+            if request.includeTopicAuthorizedOperations {
+                topic.topicAuthorizedOperations = state.topicRights
+            }
             if state.hiddenTopics.contains(name) {
                 topic.errorCode = KafkaError.topicAuthorizationFailed.rawValue
             } else if let partitions = state.topics[name] {

@@ -51,7 +51,8 @@ struct Mirror: ToolCommand {
             A named topic that does not exist there is told of, and so are topics, settings and \
             offsets of groups that this cluster does not take. The rest is copied; with --exit \
             the status is then 1. A partition that gets no leader within --timeout is left out \
-            until it has one; with --exit it ends the mirror.
+            until it has one; with --exit it ends the mirror. A topic that the user may not read \
+            there or write here is left out until it may.
 
             Compaction may remove a value whose key gets a new one during the run. So with --exit, \
             a mirror that finds gaps in a compacted topic also copies what has come meanwhile, up \

@@ -149,7 +149,7 @@ struct MirrorLoop {
         guard failedAt.updateValue(offset, forKey: partition) == offset else {
             return say("martlet mirror: \(partition): \(failure.error); it tries once more")
         }
-        topics.giveUp(partition.topic, "\(partition): \(failure.error)")
+        topics.leaveOut(partition, after: failure.error)
     }
 
     /// Looks until both clusters answer and there is something to copy; once, if it is to end.

@@ -45,6 +45,8 @@ struct MirroredTopics {
     private var waitingForSettings: Set<String> = []
     /// The topics that cannot be copied.
     private(set) var givenUp: Set<String> = []
+    /// The topics that wait for the right to read them there, or to write them here.
+    private var forbidden: Set<String> = []
     /// The topics that could not be read there or made here at the last look, and why.
     private var postponed: [String: String] = [:]
     /// The same of the look before, so that each reason is said once.
@@ -81,6 +83,14 @@ struct MirroredTopics {
         self.targetWords = targetWords
         self.choice = choice
         self.replicationFactor = replicationFactor
+    }
+
+    /// Leaves out the topic of a partition that has failed: for good, unless a right is missing.
+    mutating func leaveOut(_ partition: PartitionName, after error: KafkaClientError) {
+        guard case .refused(.topicAuthorizationFailed, _) = error else {
+            return giveUp(partition.topic, "\(partition): \(error)")
+        }
+        forbidden.insert(partition.topic)
     }
 
     /// Copies a topic no more, and says why; it only waits if settings may still help it.
@@ -199,9 +209,16 @@ struct MirroredTopics {
             let reason = "it does not exist there, or may not be copied"
             postpone(name, reason)
         }
+        forbidden.formIntersection(chosen.map(\.name))
+        let mayRead = try await source.topics(among: forbidden, allowing: .read)
+        let mayCopy = try await target.topics(among: mayRead, allowing: .write)
+        forbidden.subtract(mayCopy)
         var readable: [TopicDescription] = []
         for topic in chosen where !givenUp.contains(topic.name) {
-            if topic.error == nil, !topic.partitions.isEmpty {
+            if forbidden.contains(topic.name) {
+                let right = mayRead.contains(topic.name) ? "write it here" : "read it there"
+                postpone(topic.name, "the user may not \(right)")
+            } else if topic.error == nil, !topic.partitions.isEmpty {
                 readable.append(topic)
             } else {
                 let reason = "the other cluster does not tell its partitions"
