@@ -56,6 +56,11 @@ public final class ClusterClient: Sendable {
         return await onLoop { core, done in done(!core.unanswered.isDisjoint(with: removals)) }
     }
 
+    /// Whether an answer was lost to a request for new topics: its repetition finds them there.
+    public func mayHaveCreatedUnseen() async -> Bool {
+        await onLoop { core, done in done(core.unanswered.contains(.createTopics)) }
+    }
+
     /// Whether a change may have been made although its outcome was an error.
     ///
     /// An election counts if any try had no answer: it is refused when it is repeated.

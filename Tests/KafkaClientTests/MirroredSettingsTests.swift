@@ -1,4 +1,5 @@
 import Backup
+import KafkaProtocol
 import Testing
 import ToolSupport
 
@@ -253,6 +254,31 @@ import ToolSupport
             try await run.perform(replicationFactor: nil)
         }
         #expect(failure?.message.hasSuffix("were not confirmed") == true)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a restore blames nobody else if an answer was lost`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            // The first request only asks for the settings.
+            state.mischief = { api, number in
+                api == .createTopics && number == 2 ? .doAndDrop : .none
+            }
+        }
+        let topic = BackupManifest.Topic(
+            name: "old",
+            id: "",
+            replicationFactor: 1,
+            settings: [:],
+            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+        )
+        let folder = BackupFolder("unused")
+        let run = TopicRestore(topic, commits: [], as: "old", from: folder, to: client)
+        let failure = await #expect(throws: ToolFailure.self) {
+            try await run.perform(replicationFactor: nil)
+        }
+        #expect(failure?.message.contains("an answer was lost") == true)
         await client.close()
         await broker.stop()
     }

@@ -181,6 +181,14 @@ final class TopicRestore: Sendable {
             Terminal.say("martlet restore: \($0)")
         }
         if case .refused(.topicAlreadyExists, _) = outcome?.error {
+            if await client.mayHaveCreatedUnseen() {
+                throw ToolFailure(
+                    .refused,
+                    "topic '\(name)' has got no records: an answer was lost, so it is not certain "
+                        + "that this restore has created it",
+                    advice: "If it is empty, delete it and restore it again."
+                )
+            }
             throw ToolFailure(
                 .refused,
                 "somebody else has created topic '\(name)' during the restore",
