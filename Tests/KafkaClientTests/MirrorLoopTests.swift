@@ -158,6 +158,20 @@ extension MirrorLoop {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror calls the cluster here while the other one is slow`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        await there.with { state in
+            state.clusterID = "other"
+            state.holdsAnswers = true
+        }
+        let start = Task { _ = try await MirrorLoop.ofAll(from: source, to: target) }
+        try await wait { await target.silence == nil }
+        for client in [source, target] { await client.close() }
+        _ = await start.result
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror forgets topics that are gone`() async throws {
         let (there, source) = try await ClusterClientTests.setUp()
         let (here, target) = try await ClusterClientTests.setUp()

@@ -58,8 +58,10 @@ struct MirrorLoop {
         groupSource: ClusterClient?,
         endsWhenCopied: Bool
     ) async throws {
-        let there = try await source.describe(topics: [])
+        // Both at once: a tool's client that has no connection after five seconds is closed.
+        async let asked = source.describe(topics: [])
         let here = try await target.describe(topics: [])
+        let there = try await asked
         // Brokers that tell no id are known by their addresses.
         let isSame =
             there.clusterID != nil && here.clusterID != nil
@@ -342,9 +344,7 @@ struct MirrorLoop {
         // The latter is told once for a whole topic.
         case nil, .appended: break
         case .startedOver:
-            say(
-                "martlet mirror: \(name) is another one than before: it is copied from its start"
-            )
+            say("martlet mirror: \(name) is another one than before: it is copied from its start")
         case .reused(let offset, let missed):
             say(
                 "martlet mirror: \(name) has lost its records from offset \(offset) on there, and "
