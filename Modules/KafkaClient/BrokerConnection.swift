@@ -82,6 +82,9 @@ final class BrokerConnection: ChannelInboundHandler {
         return first.api == .fetch ? first.correlationID : nil
     }
 
+    /// Whether an answer has come in part; that stays so when the connection ends.
+    var hasPartOfAnswer: Bool { received.readableBytes > 0 }
+
     // MARK: Sending
 
     /// The version to speak for an API; nil if there is none that both sides know.

@@ -68,6 +68,11 @@ final class LoopConsumer {
     /// What Kafka's brokers answer for the moment in which a topic is replaced.
     private static let inconsistentTopicID: Int16 = 103
 
+    /// After an answer that was cut off, no less than this is asked for.
+    private static let fetchBytesMin = 128 << 10
+    /// After an answer that has come within this time, twice as much is asked for again.
+    private static let quickTime = TimeAmount.seconds(2)
+
     private let core: ClientCore
     private let options: ConsumerOptions
     private let handler: (ConsumerEvent) -> Void
@@ -76,6 +81,10 @@ final class LoopConsumer {
     private var isStopped = false
     private var isPaused = false
     private var isRenewalPlanned = false
+    /// How many bytes are asked of the brokers whose answers were cut off.
+    private var reducedBytes: [Address: Int] = [:]
+    /// How often a broker was asked for less than before.
+    private(set) var reductionCount = 0
 
     init(core: ClientCore, options: ConsumerOptions, handler: @escaping (ConsumerEvent) -> Void) {
         self.core = core
@@ -149,7 +158,7 @@ final class LoopConsumer {
         request.replicaId = -1
         request.maxWaitMs = Int32(clamping: options.fetchWait.nanoseconds / 1_000_000)
         request.minBytes = Int32(clamping: options.bytesMin)
-        request.maxBytes = Int32(clamping: options.bytesMax)
+        request.maxBytes = Int32(clamping: reducedBytes[connection.address] ?? options.bytesMax)
         request.sessionEpoch = -1
         request.isolationLevel = options.isCommittedOnly ? 1 : 0
         for position in group {
@@ -171,15 +180,32 @@ final class LoopConsumer {
         let timeout = core.options.requestTimeout + options.fetchWait
         let names = Dictionary(request.topics.map { ($0.topicId, $0.topic) }) { $1 }
         let version = names[.zero] == nil ? connection.versionOfFetchByID : nil
+        let start = core.loop.now
         core.call(.fetch, request, over: connection, version: version, timeout: timeout) {
             [self] (result: Result<FetchResponse, KafkaClientError>) in
             guard !isStopped else { return }
             switch result {
             case .success(let response):
+                if core.loop.now < start + Self.quickTime { askForMore(at: connection.address) }
                 take(response, group, names: version == nil ? [:] : names)
-            case .failure(let error): failed(group, error)
+            case .failure(let error):
+                if connection.hasPartOfAnswer { askForLess(at: connection.address) }
+                failed(group, error)
             }
         }
+    }
+
+    /// An answer is of use only when it is whole, and a slow link may never last long enough.
+    private func askForLess(at address: Address) {
+        let before = reducedBytes[address] ?? options.bytesMax
+        guard before > Self.fetchBytesMin else { return }
+        reducedBytes[address] = max(before / 8, Self.fetchBytesMin)
+        reductionCount += 1
+    }
+
+    private func askForMore(at address: Address) {
+        guard let before = reducedBytes[address] else { return }
+        reducedBytes[address] = before * 2 < options.bytesMax ? before * 2 : nil
     }
 
     /// - Parameter names: the topics that were asked for by their ids.
@@ -393,6 +419,12 @@ public final class Consumer: Sendable {
     func unreadable() async -> [PartitionName] {
         let bound = self.bound
         return await client.onLoop { _, done in done(bound.value?.unreadable ?? []) }
+    }
+
+    /// How often less was asked for, because an answer was cut off.
+    func reductionCount() async -> Int {
+        let bound = self.bound
+        return await client.onLoop { _, done in done(bound.value?.reductionCount ?? 0) }
     }
 
     /// Ends reading; afterwards the handler is not called any more.

@@ -46,15 +46,17 @@ extension ClusterClient {
                 throw error
             }
             // Time in which the handler has blocked, or the process was stopped, does not count.
-            await onLoop { _, done in done(()) }
-            let (count, now) = (reading.batchCount, self.options.now())
+            // A smaller request, after an answer that was cut off, gets its own time.
+            let reductions = await consumer.reductionCount()
+            let (count, now) = (reading.batchCount + reductions, self.options.now())
             let passed = now - lastLook
             lastLook = now
             if passed > .seconds(1) { since = since + passed }
             if count != seen { (seen, since) = (count, now) }
             if now - since > self.options.deadline {
                 await waitForArrivingRecords()
-                guard reading.batchCount == seen, !Task.isCancelled else { continue }
+                let later = await consumer.reductionCount()
+                guard reading.batchCount + later == seen, !Task.isCancelled else { continue }
                 // With several copies, brokers hope for a repair and never call records corrupt.
                 if !stopsAtDamage { reading.leaveOut(await consumer.unreadable()) }
                 reading.giveUp()

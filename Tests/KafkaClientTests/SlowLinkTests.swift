@@ -109,4 +109,31 @@ import Testing
         #expect(connection.isClosed)
         _ = try channel.finish(acceptAlreadyClosed: true)
     }
+
+    @Test func `less is asked for after an answer that was cut off`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        try await ClusterClientTests.send(["a"], over: client)
+        await broker.with { state in
+            state.bytesBeforeHold = 10
+            state.mischief = { [unowned state] api, number in
+                state.holdsAnswers = api == .fetch && number == 1
+                return .none
+            }
+        }
+        let consumer = await Consumer(client, from: [(PartitionName("orders", 0), 0)]) { _ in }
+        try await Reports().until("a part of the answer has come") {
+            await client.onLoop { core, done in done(!core.arrivingFetches.isEmpty) }
+        }
+        await client.onLoop { core, done in
+            for address in core.arrivingFetches.keys {
+                core.openConnection(to: address)?.fail(.timedOut("the link is down"))
+            }
+            done(())
+        }
+        #expect(await consumer.reductionCount() == 1)
+        await broker.with { $0.mischief = { _, _ in .none } }
+        await consumer.stop()
+        await client.close()
+        await broker.stop()
+    }
 }

@@ -369,7 +369,7 @@ struct MirrorLoop {
         var (lastLook, lastGroups, lastNote) = (
             ContinuousClock.now, ContinuousClock.now, ContinuousClock.now
         )
-        var (lag, lastMove, hasWaited) = (session.lag(to: ends), ContinuousClock.now, false)
+        var (lag, lastMove, waitCount) = (session.lag(to: ends), ContinuousClock.now, 0)
         var mark = SeenEnds(ends: ends, time: .now)
         let leaders = LeaderWatch(of: found.partitions, in: source, say: say)
         // Beside the loop: the wait for a silent leader would hold up the offsets of groups.
@@ -387,17 +387,17 @@ struct MirrorLoop {
             if endsWhenCopied {
                 let now = session.lag(to: ends)
                 if now == 0 { return nil }
-                if now != lag { (lag, lastMove, hasWaited) = (now, .now, false) }
+                if now != lag { (lag, lastMove, waitCount) = (now, .now, 0) }
                 let patience = Duration.nanoseconds(source.options.deadline.nanoseconds)
                 if lastMove.duration(to: .now) >= patience {
-                    guard !hasWaited, await source.waitForArrivingRecords() else {
+                    guard waitCount < 3, await source.waitForArrivingRecords() else {
                         throw KafkaClientError.timedOut(
                             "nothing comes, with \(Words.count(Int(now), "offset")) left; a "
-                                + "transaction may be open there"
+                                + "transaction may be open there, or a connection is broken"
                         )
                     }
-                    // They count only when they are written here, which takes time, too.
-                    (lastMove, hasWaited) = (.now, true)
+                    // They may have been cut off, and count only when they are written here.
+                    (lastMove, waitCount) = (.now, waitCount + 1)
                 }
             }
             if lastNote.duration(to: .now) > pauses.note {
