@@ -333,7 +333,8 @@ final class BrokerConnection: ChannelInboundHandler {
         isClosed = true
         switch error {
         case .timedOut: break
-        default: setDropsUnsent(false)
+        // Records that arrive after a tool has ended would be doubled by its next run.
+        default: if !awaited.contains(where: { $0.api == .produce }) { setDropsUnsent(false) }
         }
         context?.close(promise: nil)
         let unanswered = Array(awaited) + held.compactMap(\.awaited)

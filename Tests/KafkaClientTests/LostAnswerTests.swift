@@ -22,6 +22,25 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a connection that is closed with records on their way is reset`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { [unowned state] api, _ in
+                state.holdsAnswers = api == .produce
+                return .none
+            }
+        }
+        let producer = await Producer(client) { _, _ in }
+        try await producer.send([ClusterClientTests.record("a")])
+        try await Reports().until("the record has come") {
+            await broker.with { !$0.heldAnswers.isEmpty }
+        }
+        await producer.close()
+        await client.close()
+        try await Reports().until("it is reset") { await broker.with { $0.hasSeenReset } }
+        await broker.stop()
+    }
+
     @Test func `a deletion without an answer is remembered`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
         await broker.with { $0.mischief = { api, _ in api == .deleteGroups ? .drop : .none } }
