@@ -360,10 +360,8 @@ extension Partition: StateMachine {
     public func leadershipChanged(_ new: Leadership) {
         let old = leadership
         leadership = new
-        if new.leader != .none {
-            unledSince = nil
-            recentRejections.noteLeader(isHere: new.isLeader)
-        }
+        if new.leader != .none { unledSince = nil }
+        if new.isLeader { recentRejections.noteLeading(in: new.term) }
         if new.leader != .none, !new.isLeader || new.isConfirmed {
             leaderlessSince = nil
         } else if old.leader != .none, leaderlessSince == nil {

@@ -1,3 +1,4 @@
+import Model
 import NIOCore
 
 /// Producers whose batch was rejected a moment ago and who will send it again.
@@ -16,17 +17,20 @@ struct RecentRejections {
     /// The oldest rejected batch of each producer.
     private var oldest: [Int64: (batch: ProducerBatch, deadline: NIODeadline)] = [:]
     private var lastNoted = NIODeadline.distantPast
-    /// Whether the last leader that this replica has known was another one.
-    private var wasLedElsewhere = false
-    /// When this replica last took over from another one.
+    /// The last term in which this replica has led; 0 if it has not since its start.
+    private var ledTerm: Term = 0
+    /// When this replica last took over after a term in which another one may have led.
     private var takenOver = NIODeadline.distantPast
     /// Since when each producer has left a gap; only if this replica has taken over.
     private var gaps: [Int64: NIODeadline] = [:]
 
-    /// Notes that the partition has a leader.
-    mutating func noteLeader(isHere: Bool, at now: NIODeadline = .now()) {
-        if isHere, wasLedElsewhere { (takenOver, gaps) = (now, [:]) }
-        wasLedElsewhere = !isHere
+    /// Notes that this replica leads.
+    ///
+    /// The terms say whether another one may have led before: a replica that has just started can
+    /// win without having heard of that one.
+    mutating func noteLeading(in term: Term, at now: NIODeadline = .now()) {
+        if term > ledTerm, term != ledTerm + 1 { (takenOver, gaps) = (now, [:]) }
+        ledTerm = term
     }
 
     /// Notes a producer's gap, and says whether a former leader may have rejected what is missing.

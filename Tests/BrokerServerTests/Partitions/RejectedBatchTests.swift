@@ -1,3 +1,4 @@
+import Disk
 import KafkaProtocol
 import Model
 import NIOCore
@@ -68,6 +69,23 @@ import Testing
         #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
     }
 
+    @Test func `a leader that has heard of no other since its start lets a gap be filled`() throws {
+        let disks = [MemoryFiles()]
+        let former = try ManualBroker(on: disks)
+        former.createTopic("t")
+        #expect(try produce([0], at: former) == [KafkaError.none])
+        former.close()
+        let manual = try ManualBroker(on: disks, cluster: former.controller.cluster)
+        defer { manual.close() }
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        for _ in 0..<100 where !partition.isConfirmedLeader {
+            manual.settle()
+            manual.loop.advanceTime(by: .milliseconds(100))
+        }
+        #expect(try produce([2], at: manual) == [Self.again])
+        #expect(try produce([1, 2], at: manual).allSatisfy { $0 == KafkaError.none })
+    }
+
     /// Lets a partition hear of a leader of the next term.
     private func announceOtherLeader(of partition: Partition, at manual: ManualBroker) {
         let (group, manager) = (partition.identity.group, manual.broker.manager)
@@ -105,10 +123,10 @@ import Testing
         func waits(_ producer: Int64, after seconds: Int64) -> Bool {
             rejections.mayBeElsewhere(producer, at: now + .seconds(seconds))
         }
-        rejections.noteLeader(isHere: true, at: now)
+        rejections.noteLeading(in: 1, at: now)
+        rejections.noteLeading(in: 2, at: now)
         #expect(!waits(1, after: 0))
-        rejections.noteLeader(isHere: false, at: now)
-        rejections.noteLeader(isHere: true, at: now)
+        rejections.noteLeading(in: 4, at: now)
         #expect(waits(1, after: 0) && waits(1, after: 9) && !waits(1, after: 10))
         #expect(waits(2, after: 60) && waits(2, after: 61) && !waits(2, after: 62))
         rejections.forget(2)
