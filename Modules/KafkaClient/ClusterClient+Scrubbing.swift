@@ -55,4 +55,30 @@ extension ClusterClient {
             )
         }
     }
+
+    /// The brokers with damaged copies, for the partitions that one broker has a copy of.
+    ///
+    /// Only brokers that report damage are asked, and no scrub begins. Brokers up to 0.10.45 name
+    /// only copies that somebody has had scrubbed. One that fails to answer is asked no further.
+    public func damagedCopies(
+        ofPartitionsOn id: Int32,
+        in cluster: ClusterDescription
+    ) async -> [PartitionName: [Int32]] {
+        var damaged: [PartitionName: [Int32]] = [:]
+        for broker in cluster.brokers where (broker.condition?.damagedCopies ?? 0) > 0 {
+            for topic in cluster.topics {
+                let isShared = topic.partitions.contains {
+                    $0.replicas.contains(id) && $0.replicas.contains(broker.id)
+                }
+                guard isShared else { continue }
+                let answer = try? await scrub(topic: topic.name, at: broker.address, begins: false)
+                guard let answer else { break }
+                for copy in answer where copy.isDamaged {
+                    let name = PartitionName(topic.name, copy.partition)
+                    damaged[name, default: []].append(broker.id)
+                }
+            }
+        }
+        return damaged
+    }
 }

@@ -6,6 +6,8 @@ public struct QuorumAtRisk: Equatable, Sendable {
     public let missing: [Int32]
     /// The brokers with its copies whose disks are full; they are not among ``missing``.
     public var full: [Int32] = []
+    /// The brokers whose copies are in sync, but damaged.
+    public var damaged: [Int32] = []
 }
 
 extension ClusterDescription {
@@ -25,11 +27,14 @@ extension ClusterDescription {
     ///     are three or more, the other copies do not count. With fewer, waiting for those helps.
     ///   - directories: those of brokers that have both full disks and others. Where these do not
     ///     tell of a copy, it counts as on a full one.
+    ///   - damaged: for each partition, the brokers whose copies are damaged. Such a copy may
+    ///     still vote, but it is no substitute for a whole one.
     public func partitionsAtRisk(
         withoutBroker broker: Int32,
         moves: [ReassignmentDescription] = [],
         steadyVoters: [PartitionName: [Int32]] = [:],
-        directories: [DirectoryDescription] = []
+        directories: [DirectoryDescription] = [],
+        damaged: [PartitionName: [Int32]] = [:]
     ) -> [QuorumAtRisk] {
         let adding = Dictionary(moves.map { ($0.partition, $0.adding) }) { $1 }
         let fullCopies = fullCopies(among: directories)
@@ -51,21 +56,25 @@ extension ClusterDescription {
                 // A copy that lags is not in sync, but its vote may be what keeps the leader.
                 let running = partition.replicas.filter { !partition.offline.contains($0) }
                 let roomy = live.filter { !full.contains($0) }
-                let voters = partition.leader < 0 ? [live] : [live, running, roomy]
+                let harmed = damaged[name] ?? []
+                let whole = live.filter { !harmed.contains($0) }
+                let voters = partition.leader < 0 ? [live] : [live, running, roomy, whole]
                 let added = adding[name] ?? []
                 let former = partition.replicas.filter { !added.contains($0) }
                 let isAtRisk = voters.contains {
                     Self.losesQuorum(members: partition.replicas, live: $0, without: broker)
                         || Self.losesQuorum(members: former, live: $0, without: broker)
                 }
+                let counted = whole.contains(broker) ? whole : live
                 let isAmongLast =
-                    partition.leader >= 0 && partition.replicas.count > 2 && live.count <= 2
-                    && live.contains(broker)
+                    partition.leader >= 0 && partition.replicas.count > 2 && counted.count <= 2
+                    && counted.contains(broker)
                 guard isAtRisk || isAmongLast else { return nil }
                 return QuorumAtRisk(
                     partition: name,
                     missing: partition.replicas.filter { !live.contains($0) && !full.contains($0) },
-                    full: partition.replicas.filter(full.contains)
+                    full: partition.replicas.filter(full.contains),
+                    damaged: live.filter(harmed.contains)
                 )
             }
         }

@@ -53,6 +53,20 @@ import Testing
         #expect(risks.map(\.missing) == [[2], [2]])
     }
 
+    @Test func `a damaged copy is no substitute for a whole one`() {
+        func risks(_ damaged: [Int32], inSync: [Int32] = [1, 2, 3]) -> [[Int32]] {
+            let copies = [PartitionName("orders", 0): damaged]
+            return cluster([([1, 2, 3], inSync)])
+                .partitionsAtRisk(withoutBroker: 1, damaged: copies).map(\.damaged)
+        }
+        #expect(risks([2]) == [[2]])
+        #expect(risks([2, 3]) == [[2, 3]])
+        // A damaged copy may stop, unless its vote is needed.
+        #expect(risks([1, 2]).isEmpty)
+        #expect(risks([1, 2, 3]).isEmpty)
+        #expect(risks([1], inSync: [1, 2]) == [[1]])
+    }
+
     @Test func `a topic may need more copies than a quorum`() {
         let five: [Int32] = [1, 2, 3, 4, 5]
         let risks = cluster([(five, five), (five, [1, 2, 3, 4]), (five, [2, 3, 4, 5])])

@@ -13,7 +13,7 @@ struct CanStop: ToolCommand {
             quorum that they have because another one is away or behind, or if partitions have \
             lost it already and need this broker to get it back; these are named. A copy on a \
             full disk does not count for a quorum, nor does a broker with writes that hang or an \
-            expired peer certificate. \
+            expired peer certificate. A damaged copy is no substitute for a whole one. \
             While a copy is being moved, the answer may be no until that has ended. \
             It is also no for a broker that the cluster hears and this tool \
             does not, and if min.insync.replicas needs it until another one is back. It is no for \
@@ -130,10 +130,12 @@ struct CanStop: ToolCommand {
         _ client: ClusterClient,
         until end: ContinuousClock.Instant
     ) async -> [QuorumAtRisk] {
+        let damaged = await client.damagedCopies(ofPartitionsOn: id, in: description)
         let risks = description.partitionsAtRisk(
             withoutBroker: id,
             moves: moves,
-            directories: directories
+            directories: directories,
+            damaged: damaged
         )
         let answering = description.brokers.map(\.id)
         let waiting = Set(
@@ -151,7 +153,8 @@ struct CanStop: ToolCommand {
             withoutBroker: id,
             moves: moves,
             steadyVoters: voters,
-            directories: directories
+            directories: directories,
+            damaged: damaged
         )
     }
 
@@ -221,6 +224,7 @@ struct CanStop: ToolCommand {
             var line = "  \(risk.partition)"
             if !risk.missing.isEmpty { line += " (away or behind: \(Words.list(risk.missing)))" }
             if !risk.full.isEmpty { line += " (disk full: \(Words.list(risk.full)))" }
+            if !risk.damaged.isEmpty { line += " (damaged: \(Words.list(risk.damaged)))" }
             print(line)
         }
         if risks.count > Self.linesMax { print("  and \(risks.count - Self.linesMax) more") }

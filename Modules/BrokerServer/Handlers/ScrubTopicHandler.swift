@@ -45,18 +45,19 @@ enum ScrubTopicHandler {
         }
     }
 
-    /// How far a replica is; nil if nobody has asked for it.
+    /// How far a replica is; nil if nobody has asked for it, unless it is known to be damaged.
     private static func describe(
         _ partition: Partition,
         _ broker: Broker
     ) -> ScrubTopicResponse.ScrubbedPartition? {
-        guard let replica = partition.replica,
-            let progress = broker.shard.manager.scrubProgress(of: replica.id)
-        else { return nil }
+        guard let replica = partition.replica else { return nil }
         var answer = ScrubTopicResponse.ScrubbedPartition()
         answer.partitionIndex = partition.id
-        answer.isUnderWay = progress.isUnderWay
         answer.isDamaged = replica.isSuspect || replica.lacksEntries || replica.isFirstStateDamaged
+        guard let progress = broker.shard.manager.scrubProgress(of: replica.id) else {
+            return answer.isDamaged ? answer : nil
+        }
+        answer.isUnderWay = progress.isUnderWay
         answer.bytesRead = Int64(clamping: progress.bytesRead)
         answer.bytesTotal = Int64(clamping: progress.bytesTotal)
         answer.findingCount = Int32(clamping: progress.findingCount)
