@@ -13,7 +13,8 @@ struct Scrub: ToolCommand {
             checksums, as it does by itself once in scrub_period_hours. What is damaged \
             is fetched from another broker. Ends with 1 when something is still damaged, \
             or a copy was not verified. A copy that is behind or still being filled is verified \
-            as far as it goes; `martlet cluster health` tells when it has caught up.
+            only as far as it goes, so that ends with 1, too; `martlet cluster health` tells when \
+            it has caught up.
             """
     )
 
@@ -101,6 +102,7 @@ struct Scrub: ToolCommand {
                         broker: host.id,
                         isVerified: copy != nil,
                         isDamaged: copy?.isDamaged ?? false,
+                        isInSync: partition.inSync.contains(host.id),
                         bytes: copy.map { Int64($0.bytesRead) },
                         findings: copy?.findings ?? []
                     )
@@ -108,7 +110,7 @@ struct Scrub: ToolCommand {
             }
         }
         try Terminal.put(json: copies)
-        return copies.allSatisfy { $0.isVerified && !$0.isDamaged }
+        return copies.allSatisfy { $0.isVerified && !$0.isDamaged && $0.isInSync }
     }
 
     private static func state(of copy: ScrubbedCopy, isInSync: Bool) -> String {
@@ -128,8 +130,9 @@ struct Scrub: ToolCommand {
                 let copy = host.copies.first { $0.partition == partition.id }
                 if let copy, !copy.isUnderWay {
                     row += [Words.bytes(Int(copy.bytesRead)), "\(copy.findingCount)"]
-                    row.append(Self.state(of: copy, isInSync: partition.inSync.contains(host.id)))
-                    if copy.isDamaged { isWhole = false }
+                    let isInSync = partition.inSync.contains(host.id)
+                    row.append(Self.state(of: copy, isInSync: isInSync))
+                    if copy.isDamaged || !isInSync { isWhole = false }
                 } else {
                     row += ["-", "-", "not verified"]
                     isWhole = false
@@ -153,6 +156,8 @@ private struct CopyJSON: Encodable {
     var broker: Int32
     var isVerified: Bool
     var isDamaged: Bool
+    /// Whether it was up to date when the scrub began.
+    var isInSync: Bool
     /// How much was read; left out for one that was not verified.
     var bytes: Int64?
     var findings: [String]

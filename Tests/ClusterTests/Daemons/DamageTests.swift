@@ -244,6 +244,8 @@ extension ClusterTests {
                 let sound = try await cluster.scrub("s")
                 #expect(sound.isSuccess, "\(sound.report)")
                 #expect(!sound.output.contains("checksum"), "\(sound.report)")
+                let json = try await cluster.attempt("log", "scrub s --json")
+                #expect(json.isSuccess && json.output.contains("is_in_sync"), "\(json.report)")
                 let victim = cluster.broker(2)
                 try await cluster.spoil("s-record-125", on: victim.number)
                 let mended = try await cluster.scrub("s")
