@@ -119,7 +119,8 @@ final class Reassigner {
             hasRoom: { replica.hasRoom(on: $0) },
             needsRepair: { [shard] in shard.manager.needsRepair($0, replica) },
             mayRepairLeader: { [shard] in shard.manager.mayRepair(replica, from: $0) },
-            isVerified: work.verification.isFinished
+            isVerified: work.verification.isFinished,
+            lacksEntries: replica.lacksEntries
         )
     }
 

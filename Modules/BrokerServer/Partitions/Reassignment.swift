@@ -31,6 +31,8 @@ struct ReassigningGroup {
     var mayRepairLeader: (NodeID) -> Bool
     /// Whether the leader's copy was scrubbed for this target.
     var isVerified: Bool
+    /// Whether the leader's copy has lost entries, so that no learner is filled beyond them.
+    var lacksEntries = false
 
     /// What the next change of members depends on.
     var membership: MembershipView {
@@ -105,11 +107,13 @@ extension ReassignmentStep {
     /// The place that a group takes with this step; nil if it fills no learner.
     ///
     /// One whose broker is away is filled when it is back, and holds nobody up until then.
+    /// Nor does one whose leader has lost entries: it may wait until an operator deletes them.
     func place(in group: ReassigningGroup) -> FillingPlace? {
         if beginsFilling { return .common }
         guard case .wait(.catchingUp(let node)) = self, group.membership.isActive(node) else {
             return nil
         }
+        if group.lacksEntries { return nil }
         return group.hasRoom(node) ? .common : .withoutRoom(on: node.broker)
     }
 

@@ -230,6 +230,10 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
             return groups.filter { FillingPlace.admits($0, beside: taken, countMax: 1) }
         }
         #expect(admitted().isEmpty)
+        // One that waits at records which the leader has lost holds up nobody.
+        one.view.lacksEntries = true
+        #expect(admitted() == groups)
+        one.view.lacksEntries = false
         one.view.hasRoom = { $0 != n4 }
         #expect(admitted() == [[n5]])
         // Its broker is away.
