@@ -58,7 +58,7 @@ extension ClusterClient {
 
     /// The brokers with damaged copies, for the partitions that one broker has a copy of.
     ///
-    /// Only brokers that report damage are asked, and no scrub begins. Brokers up to 0.10.45 name
+    /// Only brokers that report damage are asked, and no scrub begins. Brokers up to 0.10.44 name
     /// only copies that somebody has had scrubbed. One that fails to answer is asked no further.
     public func damagedCopies(
         ofPartitionsOn id: Int32,
