@@ -43,9 +43,9 @@ extension Partition {
         guard let replica else { return }
         guard history.start == replica.log.entriesStartOffset, !replica.log.hasCleanedRecords
         else { return replica.forgetRecords() }
-        guard noteBytes > 0 || delays != nil || isDamagedCoordinator,
-            let loop = observer?.eventLoop
-        else { return }
+        // The notes of a segment that has just ended may be older than this process.
+        let hasNotes = noteBytes > 0 || delays != nil || cleaning.noteSegments.bytes > 0
+        guard hasNotes || isDamagedCoordinator, let loop = observer?.eventLoop else { return }
         let bound = NIOLoopBound(self, eventLoop: loop)
         // If this fails, the next saved state leads here again.
         replica.directory.trim(
@@ -133,6 +133,7 @@ extension Partition {
         }
         let offset = offset == -1 ? highWatermark : Offset(offset)
         guard offset >= 0, offset <= highWatermark else { return completion(.offsetOutOfRange) }
+        if offset == highWatermark { endSegmentOfNotes() }
         guard offset > logStartOffset else { return completion(.none) }
         if let trim, trim.offset >= offset { return trim.waiting.append(completion) }
         let trim = PendingTrim(to: offset, completion)
@@ -141,6 +142,16 @@ extension Partition {
             if self?.trim === trim { self?.trim = nil }
             for completion in trim.waiting { completion(outcome.kafkaError) }
         }
+    }
+
+    /// Ends the open segment if it has nothing but notes, so that its files can go.
+    ///
+    /// `tend` lets such a segment grow old, although it may be full of cancelled messages.
+    private func endSegmentOfNotes() {
+        guard history.open.bytes > 0, history.openCount == 0, history.open.maxTimestamp < 0,
+            segmentEndsUnderWay == 0
+        else { return }
+        endSegment(now: produces.shard.clusterTime)
     }
 
     /// Whether this is a coordinator's log with damage that a new saved state would replace.

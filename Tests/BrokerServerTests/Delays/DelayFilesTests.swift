@@ -46,6 +46,31 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a trim frees cancelled messages, also if there is no record to delete`()
+        async throws
+    {
+        let broker = try await TestBroker.start(shards: 1)
+        try await broker.createTopic("t", configs: ["martlet.delay.enable": "true"])
+        let client = try await broker.client()
+        let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"])])
+        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        let index = try #require(await Self.needed(broker))
+        let id: UInt64 = index.rawValue << 20
+        try await broker.reference.run { broker in
+            (broker.controllers as? TestController)?.commit(.setFeatureLevel(FeatureLevel.newest))
+            let partition = broker.shard.table.partition("t", 0)
+            partition?.delays?.leader?.cancel([id]) { _, _ in }
+            partition?.deleteRecords(before: -1) { _ in }
+        }
+        try await eventually {
+            try await broker.reference.run {
+                ($0.shard.table.partition("t", 0)?.replica?.log.firstIndex ?? 0) > index
+            }
+        }
+        #expect(try await Self.needed(broker) == nil)
+        try await broker.stop()
+    }
+
     @Test func `a message in a quiet compacted log is moved once, and then for a cleaning`()
         async throws
     {
