@@ -271,6 +271,7 @@ extension ClusterTests {
                 let victim = leader % 3 + 1
                 try await cluster.spoil("a-record-125", on: victim)
                 try await cluster.succeed("cluster", "reassign a/0 --to \(victim) --yes")
+                _ = try await cluster.partitionsInSync("a")
                 let scrubbed = try await cluster.scrub("a")
                 #expect(scrubbed.isSuccess, "\(scrubbed.report)")
             }
