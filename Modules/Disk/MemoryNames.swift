@@ -72,6 +72,14 @@ struct MemoryNames {
             }
             if one.isSynced, !isInside {
                 apply(one.change)
+                guard case .remove(let path) = one.change else { continue }
+                // Only an empty directory can be removed, so what has emptied it is durable, too.
+                let isSettled = { (other: Pending) in
+                    other.change.paths.allSatisfy { $0.hasPrefix(path + "/") }
+                }
+                for other in rest where isSettled(other) { apply(other.change) }
+                rest.removeAll(where: isSettled)
+                open = rest.flatMap(\.change.paths)
             } else {
                 rest.append(one)
                 open.append(contentsOf: paths)

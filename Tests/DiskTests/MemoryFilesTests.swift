@@ -53,6 +53,22 @@ import Testing
         #expect(files.paths == ["/d/new", "/gone/old"])
     }
 
+    @Test func `names in a directory that is removed for good hold up no later ones`() throws {
+        let files = MemoryFiles()
+        for directory in ["/d", "/e"] { try files.makeDirectory(directory) }
+        for path in ["/d/a", "/e/b"] { _ = try files.open(path, .create) }
+        for directory in ["/", "/d", "/e"] { try files.syncDirectory(directory) }
+        try files.remove("/d/a")
+        try files.removeDirectory("/d")
+        try files.makeDirectory("/d")
+        try files.syncDirectory("/")
+        try files.rename("/e/b", to: "/d/a")
+        try files.rename("/d/a", to: "/e/c")
+        try files.syncDirectory("/e")
+        files.restart(after: .everythingUnsynced)
+        #expect(files.paths == ["/e/c"])
+    }
+
     @Test func `a random loss keeps whole sectors, some of them`() throws {
         let files = MemoryFiles()
         let file = try files.open("/a", .create)
