@@ -79,6 +79,20 @@ extension RaftManager {
         }
     }
 
+    private static func restore(
+        _ saved: StatePoint,
+        of log: GroupLog,
+        into stateMachine: any StateMachine
+    ) throws(RaftLogError) {
+        let point = saved.point
+        guard stateMachine.restore(saved.state, index: point.index) else {
+            let path = "the state after entry \(point.index)"
+            throw .damaged(path: path, reason: "this release does not know its form")
+        }
+        // If nothing is replayed and that entry's row is lost, only the state has its offset.
+        if point.index == log.initialState.0.commit { log.lag(after: nil, from: point) }
+    }
+
     /// Whether a start goes on without a damaged entry, since nobody will give it back.
     ///
     /// Learners may have an entry that is newly damaged. But they were not filled beyond damage
@@ -106,10 +120,7 @@ extension RaftManager {
         var replayed = Replayed(applied: log.firstIndex - 1)
         let saved = try savedState(of: log, for: stateMachine, isBlank: &replayed.isFromBlank)
         if let saved {
-            guard stateMachine.restore(saved.state, index: saved.point.index) else {
-                let path = "the state after entry \(saved.point.index)"
-                throw .damaged(path: path, reason: "this release does not know its form")
-            }
+            try Self.restore(saved, of: log, into: stateMachine)
             replayed.applied = max(replayed.applied, saved.point.index)
         }
         guard commit > replayed.applied else { return replayed }

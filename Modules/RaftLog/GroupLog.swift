@@ -278,8 +278,9 @@ public final class GroupLog {
     public func offset(after index: LogIndex) -> Offset {
         if index == end.index { return end.nextOffset }
         if index == start.index { return start.nextOffset }
-        if let row = tail.row(at: index) { return row.nextOffset }
+        // The row in memory may be a lost one.
         if let behind, index == behind.index { return behind.nextOffset }
+        if let row = tail.row(at: index) { return row.nextOffset }
         // Not in memory: a lower bound, which never shows anybody what is not committed.
         return terms.runs.last { $0.firstIndex <= index }?.firstOffset ?? start.nextOffset
     }

@@ -69,6 +69,27 @@ extension DamagedReplicaTests {
         #expect(cluster.run { cluster.replica(damaged)?.isSuspect == true })
     }
 
+    @Test func `the high watermark after a start is the state's if its row is lost`() throws {
+        let cluster = HostCluster()
+        cluster.snapshotEntries = 10
+        try cluster.startGroup()
+        let leader = try #require(cluster.waitForLeader())
+        let host = try #require(cluster.hosts.first { $0 !== leader })
+        while host.machines[1001]?.snapshotCount == 0 { try produce(1, cluster, leader) }
+        let before = try #require(cluster.replica(host))
+        let (applied, mark) = (before.applied, before.highWatermark)
+        // It gets another entry, but does not hear that it is committed.
+        cluster.losesPacket = { _, to, _ in to == leader.owner }
+        cluster.replica(leader)?.propose(batch("open"), .committed) { _ in }
+        cluster.settle()
+        try killAll(cluster)
+        try remove([".entries", ".log"], of: host)
+        try cluster.start(host)
+        let replica = try #require(cluster.replica(host))
+        try #require(replica.applied == applied)
+        #expect(replica.highWatermark == mark)
+    }
+
     @Test func `many groups that ask in the same tick are all answered soon`() throws {
         let cluster = HostCluster()
         let groups = (UInt64(1001)...1040).map { RaftGroupID($0) }
