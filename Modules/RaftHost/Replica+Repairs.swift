@@ -171,11 +171,17 @@ extension Replica {
         return nodes.filter { $0 != nodeID }
     }
 
-    /// Whether this replica leads, and all voters but the given one answer and are whole.
+    /// Whether this replica leads, and other voters than the given one make a majority.
+    ///
+    /// Followers count if they answer and are whole: a damaged one may fall silent, too.
     func canDoWithout(_ node: NodeID) -> Bool {
         guard leadership.isLeader else { return false }
-        return voters.filter { $0 != node && $0 != nodeID }.allSatisfy {
-            progress(of: $0)?.isActive == true && !manager.needsRepair($0, self)
+        let sound = voters.filter {
+            $0 != node && progress(of: $0)?.isActive == true
+                && ($0 == nodeID || !manager.needsRepair($0, self))
+        }
+        return [configuration.voters, configuration.votersOutgoing].allSatisfy { half in
+            half.isEmpty || half.count(where: sound.contains) > half.count / 2
         }
     }
 

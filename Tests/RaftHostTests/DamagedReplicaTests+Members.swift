@@ -47,6 +47,28 @@ extension DamagedReplicaTests {
         expectWhole(cluster, 30)
     }
 
+    @Test(arguments: [3, 5] as [Int32])
+    func `two replicas that lack the same entry are let go if a majority is left`(
+        count: Int32
+    ) throws {
+        let cluster = HostCluster(hosts: count)
+        try cluster.startGroup()
+        let leader = try #require(cluster.waitForLeader())
+        try produce(30, cluster, leader)
+        let damaged = cluster.hosts.filter { $0 !== leader }.prefix(2)
+        for host in damaged { try killAndDamage(host, cluster) }
+        for replica in cluster.hosts.compactMap({ cluster.replica($0) }) {
+            replica.directory.hideEntries(of: 1001, through: 6) { _ in }
+            cluster.settle()
+            replica.log.adoptBeginning()
+        }
+        for host in damaged { try cluster.start(host) }
+        let replicas = damaged.compactMap { cluster.replica($0) }
+        _ = cluster.run(ticks: 1_200) { replicas.allSatisfy(\.isSuspect) }
+        #expect(replicas.count(where: \.isSuspect) == (count == 5 ? 2 : 0))
+        try produce(1, cluster, try #require(cluster.waitForLeader()))
+    }
+
     @Test func `a replica stops waiting for a former member once the group can do without it`()
         throws
     {
