@@ -62,8 +62,11 @@ extension ClusterTests {
         }
 
         @Test func `no balance and no decommission moves a copy to a full disk`() async throws {
-            try await withDisk("160m") {
-                try await TestCluster.run("no-room") { cluster in
+            var limits = ClusterShape()
+            // What deleted copies and reserves give back must not end the full state.
+            limits.brokerSettings = ["disk_low_percent": "30", "disk_full_percent": "30"]
+            try await withDisk("400m") {
+                try await TestCluster.run("no-room", limits) { cluster in
                     func ask(_ words: String...) async throws -> CommandResult {
                         try await runCommand(
                             Places.product("martlet-cluster"),
@@ -75,11 +78,9 @@ extension ClusterTests {
                     try await topic(["create", "logs"] + shape, cluster)
                     let moved = try await ask("reassign", "logs", "--to", "1", "--yes")
                     try #require(moved.isSuccess, "\(moved.report)")
-                    // Deleted copies give room back, so the disk is filled at each look.
-                    let file = "of=\(cluster.directory)/other"
-                    let fill = ["if=/dev/zero", file, "bs=64k", "oflag=append", "conv=notrunc"]
+                    let fill = "fallocate -l $(($(df -m --output=avail . | tail -1) - 60))M other"
+                    _ = try await runCommand("sh", ["-c", fill], in: cluster.directory)
                     try await eventually("the plan of a decommission is blocked") {
-                        _ = try await runCommand("dd", fill, in: "/tmp")
                         let said = try await ask("decommission", "1", "--dry-run").errors
                         return said.contains("has a full disk")
                     }
