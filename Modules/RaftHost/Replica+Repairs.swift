@@ -174,11 +174,13 @@ extension Replica {
     /// Whether this replica leads, and other voters than the given one make a majority.
     ///
     /// Followers count if they answer and are whole: a damaged one may fall silent, too.
+    /// One that is far behind or has a full disk does not: writes would have to wait for it.
     func canDoWithout(_ node: NodeID) -> Bool {
         guard leadership.isLeader else { return false }
-        let sound = voters.filter {
-            $0 != node && progress(of: $0)?.isActive == true
-                && ($0 == nodeID || !manager.needsRepair($0, self))
+        let sound = voters.filter { voter in
+            guard voter != node, progress(of: voter)?.isActive == true else { return false }
+            if voter == nodeID { return true }
+            return hasRoom(on: voter) && !isFarBehind(voter) && !manager.needsRepair(voter, self)
         }
         return [configuration.voters, configuration.votersOutgoing].allSatisfy { half in
             half.isEmpty || half.count(where: sound.contains) > half.count / 2

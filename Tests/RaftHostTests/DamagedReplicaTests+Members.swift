@@ -93,9 +93,17 @@ extension DamagedReplicaTests {
         let replica = try #require(cluster.replica(damaged))
         try #require(replica.isDamaged && replica.members.contains(former.node))
         #expect(!cluster.run(ticks: 600) { replica.isSuspect })
-        try produce(1, cluster, host)
+        try produce(30, cluster, host)
 
+        // It is still needed while the newcomer is far behind, or has a full disk.
+        cluster.loses = { $0.to == newcomer.node && $0.type == .append }
         try cluster.start(newcomer)
+        #expect(!cluster.run(ticks: 600) { replica.isSuspect })
+        leader.manager.peerDisk(newcomer.owner, isFull: true)
+        cluster.loses = { _ in false }
+        #expect(!cluster.run(ticks: 600) { replica.isSuspect })
+
+        leader.manager.peerDisk(newcomer.owner, isFull: false)
         #expect(cluster.run(ticks: 600) { replica.isSuspect })
         try produce(1, cluster, host)
     }
