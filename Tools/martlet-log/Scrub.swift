@@ -14,7 +14,7 @@ struct Scrub: ToolCommand {
             is fetched from another broker. Ends with 1 when something is still damaged, \
             or a copy was not verified. A copy that is behind or still being filled is verified \
             only as far as it goes, so that ends with 1, too; `martlet cluster health` tells when \
-            it has caught up.
+            it has caught up. It counts as behind only once it lacks what is 30 seconds old.
             """
     )
 
