@@ -38,7 +38,8 @@ public final class ThreadExecutor: DiskExecutor {
         var thread = pthread_t()
         let box = Unmanaged.passRetained(ThreadStart(mailbox: mailbox, name: name))
         let code = pthread_create(&thread, nil, threadMain, box.toOpaque())
-        precondition(code == 0, "pthread_create failed with \(code)")
+        // A release build would print no message of a precondition.
+        if code != 0 { fatalError("cannot start the thread \(name), error \(code): see TasksMax=") }
         self.thread = Mutex(thread)
     }
 

@@ -18,8 +18,9 @@ public enum NamedThread {
     ///
     /// The thread takes no signals, so that they go to those who wait for them.
     public static func start(name: String, _ body: @escaping @Sendable () -> Void) {
-        let failure = tryToStart(name: name, body)
-        precondition(failure == 0, "cannot start the thread \(name): errno \(failure)")
+        let code = tryToStart(name: name, body)
+        // A release build would print no message of a precondition.
+        if code != 0 { fatalError("cannot start the thread \(name), error \(code): see TasksMax=") }
     }
 
     /// The same, for work that a daemon can do without if the system has no thread for it now.
