@@ -58,13 +58,18 @@ import Testing
         await broker.stop()
     }
 
-    @Test func `a connection is kept as long as answers come`() throws {
+    /// A connection on a clock that the test moves; its requests have three seconds.
+    private func connect() -> (BrokerConnection, EmbeddedEventLoop, EmbeddedChannel) {
         var options = ClientOptions()
         options.requestTimeout = .seconds(3)
         let address = Address(host: "127.0.0.1", port: 9092)
         let connection = BrokerConnection(address: address, options: options)
         let loop = EmbeddedEventLoop()
-        let channel = EmbeddedChannel(handler: connection, loop: loop)
+        return (connection, loop, EmbeddedChannel(handler: connection, loop: loop))
+    }
+
+    @Test func `a connection is kept as long as answers come`() throws {
+        let (connection, loop, channel) = connect()
         var answerCount = 0
         for _ in 1...5 {
             connection.send(.produce, version: 3) { _, _ in
@@ -88,12 +93,7 @@ import Testing
 
     @Test(arguments: [true, false])
     func `a connection is kept while a long request goes out`(hasBacklog: Bool) throws {
-        var options = ClientOptions()
-        options.requestTimeout = .seconds(3)
-        let address = Address(host: "127.0.0.1", port: 9092)
-        let connection = BrokerConnection(address: address, options: options)
-        let loop = EmbeddedEventLoop()
-        let channel = EmbeddedChannel(handler: connection, loop: loop)
+        let (connection, loop, channel) = connect()
         // The broker takes bytes for ten seconds, and never answers.
         var looks = 0
         connection.lookAtKernel = { _ in
