@@ -84,6 +84,10 @@ extension ClusterTests {
                         let said = try await ask("decommission", "1", "--dry-run").errors
                         return said.contains("has a full disk")
                     }
+                    // The controller hears of a full disk up to a second before clients do.
+                    try await eventually("the plan of a balance is refused") {
+                        try await ask("balance", "--dry-run").errors.contains("to the full disk")
+                    }
                     let balance = try await ask("balance")
                     #expect(!balance.isSuccess)
                     #expect(balance.errors.contains("to the full disk"), "\(balance.report)")
