@@ -351,6 +351,16 @@ enum LogLines {
         )
     }
 
+    static func entriesSkipped(_ replica: Replica, from node: NodeID, _ logger: Logger) {
+        logger.notice(
+            """
+            Raft group \(replica.id) is whole again up to entry \(replica.applied): it has taken \
+            the snapshot of \(name(node, of: replica)) in the place of damaged entries
+            """,
+            metadata: metadata(replica, .entryRepaired)
+        )
+    }
+
     static func moreDamage(
         _ replica: Replica,
         _ count: (damaged: Int, repaired: Int),

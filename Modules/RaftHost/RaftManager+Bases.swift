@@ -16,10 +16,11 @@ extension RaftManager {
             let state = SnapshotState(snapshot.data), let first = state.baseStart
         else { return false }
         let metadata = snapshot.metadata
-        // The core takes no notice of these, or needs no more than the number.
-        guard message.term >= replica.core.term, metadata.index > replica.core.commit,
-            (try? replica.log.term(at: metadata.index)) != metadata.term
-        else { return false }
+        // The core takes no notice of others, or needs no more than the number.
+        let isForCore =
+            message.term >= replica.core.term && metadata.index > replica.core.commit
+            && (try? replica.log.term(at: metadata.index)) != metadata.term
+        guard isForCore || replica.maySkip(to: snapshot) else { return false }
         if let fetch = replica.baseFetch, fetch.snapshot?.snapshot?.metadata == metadata,
             fetch.source == message.from
         {

@@ -237,7 +237,7 @@ extension RaftManager {
     }
 
     /// Tells the state machine of entries that were on disk at start but not known as committed.
-    private func announceTail(of replica: Replica) {
+    func announceTail(of replica: Replica) {
         var index = replica.applied + 1
         // What is not in memory is told when it is applied: nothing may be judged before that.
         defer { if index <= replica.log.lastIndex { replica.untold = replica.log.lastIndex } }
@@ -418,6 +418,9 @@ extension RaftManager: RaftMessageSink {
             return replica.fallSilent()
         }
         if !hasBase, holdsBack(message, for: replica) { return }
+        if let snapshot = message.snapshot, replica.maySkip(to: snapshot) {
+            return replica.skip(to: snapshot, from: message.from)
+        }
         if message.type == .transferLeader { return handOver(replica, to: message.from) }
         if isTooMuch(message, for: replica) { return }
         if message.type == .appendResponse, message.reject { metrics.appendsRejected.add() }

@@ -56,6 +56,18 @@ enum RepairMessage {
         return message
     }
 
+    /// Asks a leader for its snapshot, which stands for an entry.
+    ///
+    /// To an older release it is a question for that entry.
+    static func question(snapshotOf index: LogIndex, from: Replica, to node: NodeID) -> Message {
+        var message = question(index...index, from: from, to: node)
+        message.commit = index
+        return message
+    }
+
+    /// Whether a question asks for a snapshot.
+    static func isForSnapshot(_ question: Message) -> Bool { question.commit != 0 }
+
     /// Answers with a state, in the place of the entry after which it was saved.
     static func answer(state: StatePoint, from: Replica, to node: NodeID) -> Message {
         let point = state.point
@@ -99,6 +111,7 @@ extension RaftManager {
         if ticks % 10 == 0 { replica.leaveDeletedDamageBehind() }
         let others = replica.repairSources
         guard !others.isEmpty else { return }
+        replica.askForSnapshot(among: others)
         let count = min(replica.repairs.entries.count, Repairs.requestsMax)
         var run: ClosedRange<LogIndex>?
         for place in 0..<count {
@@ -142,6 +155,9 @@ extension RaftManager {
             take(message, for: replica)
         } else {
             replica.repairs.asked[message.from] = ticks
+            if RepairMessage.isForSnapshot(message) {
+                return replica.sendSnapshot(to: message.from)
+            }
             guard RepairMessage.isAboutState(message) else { return answer(message, of: replica) }
             replica.sendState(after: message.index, to: message.from)
         }
@@ -232,16 +248,18 @@ extension RaftManager {
 
     /// Notes that another replica has only a snapshot of a damaged entry.
     ///
-    /// Once all others have said so, a replica that has yet to apply the entry is let go. It has
-    /// committed what that snapshot holds, so it would not take it; whoever places replicas has it
+    /// A replica that has yet to apply the entry asks for that snapshot. If it can take none,
+    /// it is let go once all others have only a snapshot; whoever places replicas has it
     /// filled anew. The members that it knows may have left long ago, and never answer. So it is
     /// also let go if it has asked often enough, and the leader can do without it.
     private func noteCompacted(_ answer: Message, _ replica: Replica) {
         let (gone, entries) = (answer.index, replica.repairs.entries)
         var found = entries.firstIndex { $0.damage.last == gone }
-        if found == nil, gone > replica.applied {
-            // The rest of a run cannot be applied without its beginning.
-            found = entries.firstIndex { $0.damage.index <= gone && gone < $0.damage.last }
+        if found == nil {
+            // The rest of a run cannot be repaired without its beginning.
+            found = entries.firstIndex {
+                $0.damage.index <= gone && max(gone, replica.applied) < $0.damage.last
+            }
         }
         guard let place = found else { return }
         if replica.repairs.entries[place].compacted[answer.from] == nil {
@@ -255,7 +273,9 @@ extension RaftManager {
         let isLetGo =
             answer.reject && answer.from == replica.core.leader
             && entry.isHopeless(askedOf: others.count)
-        guard isGone || isLetGo, entry.damage.last > replica.applied else { return }
+        guard isGone || isLetGo, entry.damage.last > replica.applied,
+            entry.snapshotRequests.areInVain, replica.baseFetch?.snapshot == nil
+        else { return }
         let next = max(entry.damage.index, replica.applied + 1)
         let reason = "entry \(next) is damaged, and the others have only a snapshot of it"
         LogLines.damaged(replica, reason, logger)

@@ -16,6 +16,8 @@ struct Repairs {
         var lacking: Set<NodeID> = []
         /// Ticks until somebody is asked again.
         var ticksLeft = 0
+        /// How often a snapshot was asked for in its place.
+        var snapshotRequests = SnapshotRequests()
 
         /// Whether so many others were asked for it often enough.
         func isHopeless(askedOf others: Int) -> Bool { attempts >= Repairs.roundsMax * others }

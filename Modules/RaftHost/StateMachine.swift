@@ -88,6 +88,7 @@ public protocol StateMachine: AnyObject {
 
     /// Replaces the state by a saved one that covers the log up to and including `index`.
     ///
+    /// What was only appended is forgotten; entries that stay in the log are told again.
     /// The answer is false if these bytes are no state that is known here: then the replica falls
     /// silent.
     func restore(_ snapshot: [UInt8], index: LogIndex) -> Bool

@@ -200,9 +200,6 @@ public final class GroupLog {
         }
     }
 
-    /// Whether nobody else has, or has had, a say in this group.
-    public var isSoleVoter: Bool { confState.isAlone(identity.node) }
-
     /// Learns that the state machine has taken the entries up to `row` only, although more are
     /// committed; nil if it has none but those of the saved state.
     ///
@@ -234,41 +231,6 @@ public final class GroupLog {
     }
 
     // MARK: Where the log stands
-
-    /// The offset that the next record takes.
-    public var nextOffset: Offset { end.nextOffset }
-    /// The first offset that can be read; the record there may be gone by cleaning.
-    public var logStartOffset: Offset { base?.firstOffset ?? start.nextOffset }
-    /// The first offset of the log's entries: what is read before it was cleaned.
-    public var entriesStartOffset: Offset { start.nextOffset }
-    /// Whether records before the log's entries were cleaned and some are left.
-    public var hasCleanedRecords: Bool { base != nil }
-    /// Why none of these can be read, in a sentence; nil if they can, or there are none.
-    public var baseDamage: String? { base?.damage }
-    /// Whether the log's beginning stays as it is, because other replicas copy what is before it.
-    public var isBeginningHeld: Bool {
-        get { store.bases.isHeld.load(ordering: .relaxed) }
-        set { store.bases.isHeld.store(newValue, ordering: .relaxed) }
-    }
-    /// How many bytes cleaning has left of the records before the log's entries.
-    public var cleanedBytes: UInt64 { base?.bytes ?? 0 }
-    /// Up to where only the latest record of each key is left.
-    ///
-    /// Before the log's entries it ends only if there was no memory for the keys that follow.
-    public var learntEndOffset: Offset { base?.learntEnd ?? start.nextOffset }
-    /// The terms of the log with their first entries, in order: Kafka's leader epochs.
-    public var epochs: [TermRun] { terms.runs }
-
-    /// The running hash up to and with an entry; nil when its row is not in memory.
-    public func chain(at index: LogIndex) -> UInt64? {
-        if index == end.index { return end.chain }
-        if index == start.index { return start.chain }
-        guard let row = tail.row(at: index), row.isKnown else { return nil }
-        return row.chain
-    }
-
-    /// An entry's row; nil when it is not in memory.
-    public func row(at index: LogIndex) -> EntryRow? { tail.row(at: index) }
 
     /// The offset after an entry's records; for an entry that is the last one, the first of the
     /// log, or not yet applied.
@@ -315,7 +277,9 @@ public final class GroupLog {
     ) throws(RaftLogError) -> GroupWrite {
         precondition(!isSuspect, "group \(identity.group) is suspect and writes nothing")
         adoptBeginning()
-        let install = try snapshot.map { snapshot throws(RaftLogError) in try mark(snapshot) }
+        let install = try snapshot.map { snapshot throws(RaftLogError) in
+            try mark(snapshot, replacesLog: true)
+        }
         var before = install?.mark.point ?? end
         if let first = entries.first {
             guard let place = install == nil ? place(after: first.index - 1) : before,
@@ -378,7 +342,38 @@ public final class GroupLog {
 
     // MARK: Snapshots
 
-    private func mark(_ snapshot: Snapshot) throws(RaftLogError) -> SnapshotInstall {
+    /// Lets the log begin behind a leader's snapshot, and keeps the entries after it.
+    ///
+    /// This is for a state machine that cannot get past a damaged entry. It counts here at once.
+    ///
+    /// - Parameter snapshot: of an entry that is committed and durable here, and not applied. The
+    ///   same holds for its last change of members, which is not older than ``confIndex``.
+    /// - Throws: `malformedEntry` if it is not of this log; then nothing is changed.
+    public func prepare(skippingTo snapshot: Snapshot) throws(RaftLogError) -> GroupWrite {
+        adoptBeginning()
+        let install = try mark(snapshot, replacesLog: false)
+        let point = install.mark.point
+        precondition(
+            applied < point.index && install.confIndex <= end.index,
+            "group \(identity.group): snapshot \(point.index) is not within the unapplied entries"
+        )
+        guard terms.term(at: point.index) == point.term, place(after: point.index) ?? point == point
+        else { throw placement.malformed(point.index, "the snapshot is of another log") }
+        take(install)
+        dropEntries(through: point)
+        (behind, passed) = (point, nil)
+        return GroupWrite(
+            group: identity.group,
+            store: store,
+            controls: install.records,
+            install: install
+        )
+    }
+
+    private func mark(
+        _ snapshot: Snapshot,
+        replacesLog: Bool
+    ) throws(RaftLogError) -> SnapshotInstall {
         let metadata = snapshot.metadata
         guard let state = SnapshotState(snapshot.data) else {
             throw placement.malformed(
@@ -396,9 +391,9 @@ public final class GroupLog {
         {
             throw placement.malformed(point.index, "the cleaned records before it are not here")
         }
-        let mark = SnapshotMark(point: point, confState: metadata.confState, replacesLog: true)
+        let members = metadata.confState
         return SnapshotInstall(
-            mark: mark,
+            mark: SnapshotMark(point: point, confState: members, replacesLog: replacesLog),
             confIndex: max(point.index, state.confIndex ?? 0),
             snapshot: snapshot,
             copy: state.baseStart == nil ? nil : copy
@@ -410,22 +405,25 @@ public final class GroupLog {
     /// Whoever has made the copy keeps it until the snapshot was taken.
     public func begin(with copy: BaseCopy) { self.copy = copy }
 
-    private func replaceLog(_ install: SnapshotInstall) {
-        let point = install.mark.point
+    /// Takes over the state, the members and the cleaned records of a leader's snapshot.
+    private func take(_ install: SnapshotInstall) {
         latestSnapshot = keepsRecords ? nil : install.snapshot
         confState = install.mark.confState
         confIndex = install.confIndex
-        start = point
         (base, copy) = (install.copy?.base, nil)
-        end = point
-        applied = point.index
-        behind = nil
+        applied = install.mark.point.index
+        wanted.removeAll()
+    }
+
+    private func replaceLog(_ install: SnapshotInstall) {
+        let point = install.mark.point
+        take(install)
+        (start, end, behind) = (point, point, nil)
         damagedEntries = []
         terms = TermRuns()
         tails.remove(tail.heldBytes)
         tail = TailEntries(after: point.index)
         fetched.removeAll()
-        wanted.removeAll()
     }
 
     /// Hears of a snapshot that was saved, and of what the log no longer holds.
@@ -441,8 +439,12 @@ public final class GroupLog {
         }
         if new.start == start { base = new.base }
         guard new.start.index > start.index else { return }
-        start = new.start
         base = new.base
+        dropEntries(through: new.start)
+    }
+
+    private func dropEntries(through point: LogPoint) {
+        start = point
         terms.drop(through: start)
         tails.remove(tail.dropRows(through: start.index))
         fetched.removeAll { $0.first <= start.index }

@@ -94,7 +94,9 @@ final class SnapshotInstall: Sendable {
     /// What the write-ahead log has to say of it.
     var records: [WALRecord] {
         var records = [WALRecord.snapshot(mark)]
-        if copy != nil { records.append(.prefixTruncated(mark.point, hasBase: true)) }
+        if copy != nil || !mark.replacesLog {
+            records.append(.prefixTruncated(mark.point, hasBase: copy != nil))
+        }
         guard confIndex > mark.point.index else { return records }
         return records + [.configuration(mark.confState, at: confIndex)]
     }

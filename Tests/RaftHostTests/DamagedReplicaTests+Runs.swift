@@ -66,7 +66,7 @@ extension DamagedReplicaTests {
             replica.log.adoptBeginning()
         }
         try cluster.start(damaged)
-        #expect(cluster.run { cluster.replica(damaged)?.isSuspect == true })
+        #expect(cluster.run(ticks: 900) { cluster.replica(damaged)?.isSuspect == true })
     }
 
     @Test func `the high watermark after a start is the state's if its row is lost`() throws {

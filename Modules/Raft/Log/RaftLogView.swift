@@ -203,7 +203,7 @@ extension RaftLogView {
         unstable.restore(snapshot)
     }
 
-    private func appliable(_ allowUnstable: Bool) -> LogIndex {
+    func appliable(_ allowUnstable: Bool) -> LogIndex {
         allowUnstable ? committed : min(committed, unstable.offset - 1)
     }
 

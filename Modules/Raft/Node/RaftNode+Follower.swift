@@ -169,6 +169,24 @@ extension RaftNode {
         return true
     }
 
+    /// The last entry up to which ``skipApplying(through:)`` may go now; nil if it may not at all.
+    public var lastSkippable: LogIndex? {
+        guard role == .follower, log.applying == log.applied, !log.hasUnstableSnapshot else {
+            return nil
+        }
+        return log.appliable(false)
+    }
+
+    /// Learns that the state machine has taken a snapshot in the place of committed entries.
+    ///
+    /// Unlike a snapshot in a message, this one replaces no entry after it. So nothing is lost that
+    /// this replica has acknowledged.
+    public mutating func skipApplying(through index: LogIndex) {
+        precondition(index <= lastSkippable ?? 0, "entry \(index) is not committed and stable")
+        log.applied(to: index, bytes: 0)
+        log.entriesFetched()
+    }
+
     private func restoreText(_ verb: String, _ metadata: SnapshotMetadata) -> String {
         "\(id.hexadecimal) [commit: \(log.committed), lastindex: \(log.lastIndex), "
             + "lastterm: \(log.lastTerm)] \(verb) snapshot "

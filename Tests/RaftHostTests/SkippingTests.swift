@@ -1,0 +1,139 @@
+import Disk
+import LogCapture
+import Model
+import Raft
+import RaftLog
+import Testing
+
+@testable import RaftHost
+
+/// Replicas that wait at a damaged entry of which the others have only a snapshot.
+@Suite struct SkippingTests {
+    private let logs = CleanedLogTests()
+
+    /// Ends the processes of two hosts, damages their first batch, and takes their states away.
+    private func damage(_ hosts: [HostCluster.Host], _ cluster: HostCluster) throws {
+        for host in hosts {
+            cluster.kill(host)
+            try cluster.start(host)
+            cluster.settle()
+            cluster.kill(host)
+            for path in host.files.paths where path.hasSuffix(".state") || path.hasSuffix(".snap") {
+                try host.files.remove(path)
+            }
+            let path = try #require(host.files.paths.sorted().first { $0.hasSuffix(".log") })
+            #expect(host.files.flipBit(of: path, at: 8 * 65))
+        }
+    }
+
+    /// Three voters; two wait at an entry that the leader has cleaned away.
+    private func stuck() throws -> (HostCluster, leader: HostCluster.Host, [HostCluster.Host]) {
+        let (cluster, leader) = try logs.started()
+        try logs.addSegment(cluster, leader)
+        let damaged = cluster.hosts.prefix(3).filter { $0 !== leader }
+        try damage(damaged, cluster)
+        for host in damaged {
+            try cluster.start(host)
+            try #require(cluster.replica(host)?.highWatermark == 0)
+        }
+        return (cluster, leader, damaged)
+    }
+
+    private func areWhole(_ hosts: [HostCluster.Host], _ cluster: HostCluster) -> Bool {
+        hosts.allSatisfy { cluster.replica($0).map { !$0.isDamaged && !$0.isSuspect } == true }
+    }
+
+    private static let left = Array(stride(from: 0 as Int64, to: 40, by: 3)) + Array(40..<50)
+
+    @Test func `two of three take the leader's records, and can go on without it`() throws {
+        let (cluster, leader, damaged) = try stuck()
+        #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
+        for host in damaged {
+            #expect(try logs.offsets(cluster, host) == Self.left)
+            #expect(host.machines[1001]?.texts.count == 10)
+            let oldest = { (path: String) in path.hasSuffix("01.log") && !path.contains(".base/") }
+            #expect(cluster.run { !host.files.paths.contains(where: oldest) })
+        }
+        cluster.kill(leader)
+        for host in damaged {
+            cluster.kill(host, .everythingUnsynced)
+            try cluster.start(host)
+        }
+        try logs.addSegment(cluster, try #require(cluster.waitForLeader()))
+        #expect(areWhole(damaged, cluster))
+        for host in damaged {
+            #expect(try logs.offsets(cluster, host) == Self.left + Array(50..<60))
+        }
+    }
+
+    @Test func `a loss of power before the snapshot is durable loses no entry`() throws {
+        let (cluster, _, damaged) = try stuck()
+        let host = damaged[0]
+        let replica = try #require(cluster.replica(host))
+        cluster.loses = { _ in
+            if replica.baseFetch?.copy != nil { host.isDiskStuck = true }
+            return false
+        }
+        try #require(cluster.run(ticks: 300) { !replica.isDamaged })
+        let last = replica.durable
+        cluster.kill(host, .everythingUnsynced)
+        (cluster.loses, host.isDiskStuck) = ({ _ in false }, false)
+        try cluster.start(host)
+        #expect(cluster.replica(host)?.isDamaged == true)
+        #expect(cluster.replica(host)?.log.lastIndex ?? 0 >= last)
+        #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
+        #expect(try logs.offsets(cluster, host) == Self.left)
+    }
+
+    @Test func `a leader that waits at such an entry hands over`() throws {
+        let (cluster, whole, damaged) = try stuck()
+        cluster.kill(whole)
+        try #require(cluster.run(ticks: 300) { damaged.contains { $0.manager?.leaderCount == 1 } })
+        try cluster.start(whole)
+        #expect(cluster.run(ticks: 900) { areWhole(damaged, cluster) })
+        for host in damaged { #expect(try logs.offsets(cluster, host) == Self.left) }
+    }
+
+    @Test func `a replica learns of members that have changed before the snapshot`() throws {
+        let (cluster, host, damaged) = try stuck()
+        cluster.loses = { $0.type == .snapshot && $0.to != cluster.hosts[3].node }
+        try #require(cluster.run(ticks: 300) { cluster.leaders().first === host })
+        let newcomer = try logs.join(cluster, host)
+        try #require(logs.hasAll(cluster, newcomer, of: host))
+        try logs.addSegment(cluster, host)
+        try #require(try logs.clean(cluster, host) != nil)
+        cluster.loses = { _ in false }
+        try #require(cluster.run(ticks: 900) { areWhole(damaged, cluster) })
+        #expect(cluster.replica(damaged[0])?.members.contains(newcomer.node) == true)
+        cluster.kill(damaged[0], .everythingUnsynced)
+        try cluster.start(damaged[0])
+        #expect(cluster.replica(damaged[0])?.members.contains(newcomer.node) == true)
+    }
+
+    @Test func `a controller's log begins behind the snapshot, in the middle of a segment`() throws
+    {
+        let cluster = HostCluster()
+        cluster.snapshotEntries = 7
+        try cluster.startGroup()
+        let host = try #require(cluster.waitForLeader())
+        let leader = try #require(cluster.replica(host))
+        let damaged = cluster.hosts.filter { $0 !== host }
+        // Only the leader takes snapshots.
+        for other in damaged { cluster.replica(other)?.nextSnapshotTick = .max }
+        while leader.log.firstIndex == 1 { try DamagedReplicaTests().produce(1, cluster, host) }
+        cluster.snapshotEntries = 1_000
+        try damage(damaged, cluster)
+        for other in damaged { try cluster.start(other) }
+        try #require(!areWhole(damaged, cluster))
+        #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
+        let first = leader.snapshotIndex + 1
+        try DamagedReplicaTests().produce(3, cluster, try #require(cluster.waitForLeader()))
+        for other in damaged {
+            cluster.kill(other, .everythingUnsynced)
+            try cluster.start(other)
+            let replica = try #require(cluster.replica(other))
+            #expect(replica.log.firstIndex == first && !replica.isDamaged)
+            #expect(cluster.run { replica.applied == leader.applied })
+        }
+    }
+}
