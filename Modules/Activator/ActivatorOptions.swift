@@ -61,9 +61,11 @@ extension ActivatorSettings {
         switch login.secret {
         case .tokenFile(let file): options.login = .token { try Self.firstLine(of: file) }
         case .passwordFile(let file):
-            options.login = .password(
+            let first = try Self.firstLine(of: file)
+            options.login = .changingPassword(
                 user: login.user ?? "",
-                password: try Self.firstLine(of: file),
+                // The file may have been there only for the start.
+                read: { (try? Self.firstLine(of: file)) ?? first },
                 mechanism: login.mechanism
             )
         case .password, nil: break

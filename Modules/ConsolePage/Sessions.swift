@@ -21,6 +21,7 @@ actor Sessions {
             switch login {
             case nil: .anonymous
             case .password(let user, _, _): Principal(user)
+            case .changingPassword(let user, _, _): Principal(user)
             case .token: nil
             }
         }

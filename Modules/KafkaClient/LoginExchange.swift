@@ -22,20 +22,32 @@ struct LoginExchange {
     /// Begins; throws if there is no token.
     init(_ login: ClientLogin) throws {
         switch login {
-        case .password(let user, let password, .plain):
-            first = [0] + Array(user.utf8) + [0] + Array(password.utf8)
-            self.user = user
-            stage = .done
         case .password(let user, let password, let mechanism):
+            self.init(user: user, password: password, mechanism)
+        case .changingPassword(let user, let read, let mechanism):
+            self.init(user: user, password: read(), mechanism)
+        case .token(let read):
+            let token = try read()
+            self.init(token: token)
+        }
+    }
+
+    private init(user: String, password: String, _ mechanism: SaslMechanism) {
+        self.user = user
+        if mechanism == .plain {
+            first = [0] + Array(user.utf8) + [0] + Array(password.utf8)
+            stage = .done
+        } else {
             let client = ScramClient(mechanism, user: user, password: password)
             first = client.firstMessage
-            self.user = user
             stage = .proof(client)
-        case .token(let read):
-            first = Array("n,,\u{1}auth=Bearer \(try read())\u{1}\u{1}".utf8)
-            user = nil
-            stage = .token
         }
+    }
+
+    private init(token: String) {
+        first = Array("n,,\u{1}auth=Bearer \(token)\u{1}\u{1}".utf8)
+        user = nil
+        stage = .token
     }
 
     /// Takes the server's answer and gives the next message; nil once the client is logged in.

@@ -1,3 +1,4 @@
+import Foundation
 import KafkaClient
 import RecordBatch
 import Settings
@@ -65,6 +66,21 @@ import Testing
             try settings("bootstrap: a:1\n\(text)", file: file)
         }
         #expect(error?.description.contains(reason) == true)
+    }
+
+    @Test func `the password is read at each login`() throws {
+        let folder = try makeFolder()
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let file = "\(folder)/secret"
+        try "old".write(toFile: file, atomically: false, encoding: .utf8)
+        let given = try settings("topic: t\nbootstrap: a:1\nuser: u\npassword_file: \(file)")
+        let options = try given.clientOptions()
+        guard case .changingPassword("u", let read, _) = options.login else {
+            Issue.record("\(String(describing: options.login))")
+            return
+        }
+        try "new".write(toFile: file, atomically: false, encoding: .utf8)
+        #expect(read() == "new")
     }
 
     @Test func `a template that would not get its message, or never end, is refused`() throws {

@@ -2,6 +2,7 @@ import KafkaClient
 import KafkaProtocol
 import Model
 import NIOCore
+import Synchronization
 import Testing
 
 @Suite struct LoginTests {
@@ -37,6 +38,25 @@ import Testing
     func `a user with the right password is let in`(mechanism: SaslMechanism) async throws {
         let login = ClientLogin.password(user: "alice", password: "secret", mechanism: mechanism)
         let (broker, client) = try await setUp(login)
+        #expect(try await client.describe(topics: nil).topics.map(\.name) == ["orders"])
+        await client.close()
+        await broker.stop()
+    }
+
+    private final class Secret: Sendable {
+        let text = Mutex("old")
+    }
+
+    @Test func `a password that changes is asked for at each login`() async throws {
+        let secret = Secret()
+        let login = ClientLogin.changingPassword(
+            user: "alice",
+            read: { secret.text.withLock { $0 } },
+            mechanism: .plain
+        )
+        let (broker, client) = try await setUp(login)
+        await #expect(throws: KafkaClientError.self) { try await client.describe(topics: nil) }
+        secret.text.withLock { $0 = "secret" }
         #expect(try await client.describe(topics: nil).topics.map(\.name) == ["orders"])
         await client.close()
         await broker.stop()

@@ -36,11 +36,16 @@ import Testing
         try withFolder { folder in
             write("s3 cret\nnot this\n", to: folder + "/secret")
             let options = try options("user: alice\n    password_file: secret", in: folder)
-            guard case .password("alice", "s3 cret", .scramSHA512) = options.login else {
+            guard case .changingPassword("alice", let read, .scramSHA512) = options.login else {
                 Issue.record("\(String(describing: options.login))")
                 return
             }
             #expect(options.tls == nil)
+            #expect(read() == "s3 cret")
+            write("new\n", to: folder + "/secret")
+            #expect(read() == "new", "it is read at each login")
+            unlink(folder + "/secret")
+            #expect(read() == "s3 cret")
         }
     }
 

@@ -65,9 +65,16 @@ struct ContextSecurity {
             return .token { try Self.firstLine(of: path) }
         }
         let user = login.user ?? ""
-        return .password(
+        let first = try password(of: user, login.secret)
+        // A pipe tells the password once, and a second reader might wait for ever.
+        guard case .passwordFile(let name) = login.secret, Self.isRegularFile(path(name)) else {
+            return .password(user: user, password: first, mechanism: login.mechanism)
+        }
+        let source = path(name)
+        return .changingPassword(
             user: user,
-            password: try password(of: user, login.secret),
+            // The file may have been there only for the start.
+            read: { (try? Self.firstLine(of: source)) ?? first },
             mechanism: login.mechanism
         )
     }
@@ -130,6 +137,11 @@ struct ContextSecurity {
             throw failure(line.isEmpty ? "it is empty" : "it is too large")
         }
         return String(decoding: line, as: UTF8.self)
+    }
+
+    private static func isRegularFile(_ path: String) -> Bool {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 
     /// Says so if others than its owner can read a secret.
