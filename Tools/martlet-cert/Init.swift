@@ -50,6 +50,10 @@ struct Init: ToolCommand {
                 )
             }
         }
+        for place in broker + controller {
+            guard let host = place.hostWithPort else { continue }
+            throw ValidationError("'\(host)' is no host: give its name or address without a port")
+        }
         if controller.contains(where: { $0.number == 0 }) {
             throw ValidationError("controllers are numbered from 1 on")
         }

@@ -19,6 +19,14 @@ struct DaemonPlace: ExpressibleByArgument {
         self.hosts = hosts
     }
 
+    /// A host that has a colon and is no IPv6 address; nobody would look for it in a certificate.
+    var hostWithPort: String? {
+        hosts.first { host in
+            var address = in6_addr()
+            return host.contains(":") && inet_pton(AF_INET6, host, &address) != 1
+        }
+    }
+
     /// It becomes the name of a folder, too.
     private static func isHost(_ text: String) -> Bool {
         guard let first = text.utf8.first, first != UInt8(ascii: "."), text.utf8.count <= 253 else {

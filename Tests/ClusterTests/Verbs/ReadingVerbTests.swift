@@ -53,6 +53,15 @@ extension ClusterTests {
             #expect(checked.errors.contains("c.yaml: peer_allow_list: "), "\(checked.report)")
         }
 
+        @Test(arguments: ["--broker 1=b1:9092", "--controller 1=b1,10.0.0.1:9190"])
+        func `a host with a port gets no certificate`(_ place: String) async throws {
+            let line = "$verb init --broker 2=fd00::2 --out s; $verb init \(place) --out s"
+            let made = try await run("cert", line)
+            #expect(made.output.contains("on fd00::2: "), "\(made.report)")
+            #expect(made.exit == .status(64), "\(made.report)")
+            #expect(made.errors.contains("without a port"), "\(made.report)")
+        }
+
         @Test func `a status that could not look is no success`() async throws {
             let status = "$verb status --etc . --out s \(Self.nobody)"
             #expect(try await run("cert", status).exit == .status(69))
