@@ -1,3 +1,4 @@
+import ArgumentParser
 import KafkaProtocol
 import Model
 import NIOCore
@@ -40,6 +41,16 @@ extension MirrorLoop {
 
     private func wait(until holds: () async -> Bool) async throws {
         while await !holds() { try await Task.sleep(for: .milliseconds(5)) }
+    }
+
+    @Test func `a refused login there is told although nobody answers here`() async throws {
+        let there = try await FakeBroker.start()
+        await there.with { $0.passwords = ["alice": "secret"] }
+        let words = ["--from", there.address.description, "--bootstrap", "127.0.0.1:1"]
+        let mirror = try MirrorVerb.Mirror.parse(words)
+        let error = await #expect(throws: KafkaClientError.self) { try await mirror.perform() }
+        #expect(error?.description.contains("it wants a user") == true)
+        await there.stop()
     }
 
     /// Runs `body` once the mirror has copied the two records of the first partition.

@@ -107,6 +107,8 @@ struct Mirror: ToolCommand {
 
     func perform() async throws {
         try await other.withClient("martlet-mirror") { source in
+            // Else a refused login there would be hidden while the cluster here does not answer.
+            _ = try await source.describe(topics: [])
             // A broker answers in order: on the same connection, each question about a group
             // would wait until a fetch has ended.
             let second = ClusterClient(bootstrap: try other.addresses(), options: source.options)
