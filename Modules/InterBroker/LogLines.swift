@@ -101,6 +101,14 @@ public enum InterBrokerLogLines {
         )
     }
 
+    /// A request was refused, as it also happens in a sound cluster.
+    static func refusedAsExpected(_ refusal: PeerRefusal, from peer: String, _ logger: Logger) {
+        logger.debug(
+            "Did not obey \(peer): \(refusal.text)",
+            metadata: ["MARTLET_PEER": "\(peer)"]
+        )
+    }
+
     /// A listener accepts connections.
     static func listening(on address: String, _ logger: Logger) {
         logger.info("Listening for inter-broker requests on \(address)")

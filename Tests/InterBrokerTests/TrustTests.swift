@@ -1,6 +1,7 @@
 import Glibc
 import InterBrokerProtocol
 import LogCapture
+import Logging
 import Model
 import NIOCore
 import Security
@@ -39,11 +40,26 @@ import Testing
                 $0.controllerEpoch = epoch
                 $0.orderKey = Peers.newKey()
             }
-            #expect(wrong == "an order with a wrong key")
+            #expect(wrong == "this broker has a new key since its start")
             #expect(peers.metrics.refusals("wrong_order_key") == 2)
             #expect(peers.store.saved == [])
             #expect(await order(peers) { _ in } == "started 1001")
             #expect(peers.store.saved == [5])
+        }
+    }
+
+    @Test func `a wrong key is warned of only once the right one was shown`() async throws {
+        try await Peers.with { peers in
+            func warnings() -> Int {
+                peers.log.lines.count { $0.level == .warning && $0.text.contains(" key") }
+            }
+            let earlier = Peers.newKey()
+            let first = await order(peers) { $0.orderKey = earlier }
+            #expect(first == "this broker has a new key since its start")
+            #expect(warnings() == 0, "it may be the key of the last start")
+            #expect(await order(peers) { _ in } == "started 1001")
+            _ = await order(peers) { $0.orderKey = earlier }
+            #expect(warnings() == 1)
         }
     }
 

@@ -25,6 +25,8 @@ public actor OrderGate {
     private var obeysWithoutKey = false
     /// Whether no order was accepted since the start, so that `newest` comes from the disk.
     private var isUntouched = true
+    /// Whether an order has shown the key; until then the leader may use that of the last start.
+    private var wasKeyShown = false
 
     /// Makes a gate; `newest` is the epoch from the disk, or 0.
     public init(key: OrderKey, newest: ControllerEpoch, store: any ControllerEpochStore) {
@@ -38,12 +40,17 @@ public actor OrderGate {
         _ epoch: ControllerEpoch,
         showing shown: OrderKey?
     ) async throws(PeerRefusal) {
+        if shown != nil, shown != key, !wasKeyShown {
+            let text = "this broker has a new key since its start"
+            throw PeerRefusal(.orderKey, text, isExpected: true)
+        }
         guard shown == key || shown == nil && obeysWithoutKey else {
             throw PeerRefusal(
                 .orderKey,
                 shown == nil ? "an order without this broker's key" : "an order with a wrong key"
             )
         }
+        if shown != nil { wasKeyShown = true }
         try await admit(epoch)
         isUntouched = false
     }

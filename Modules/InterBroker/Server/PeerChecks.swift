@@ -43,10 +43,13 @@ public struct PeerRefusal: Error, Equatable, Sendable {
     public let reason: Reason
     /// A sentence for the log and for the answer's `error`.
     public let text: String
+    /// Whether it also happens in a sound cluster, so that nobody is warned.
+    let isExpected: Bool
 
-    init(_ reason: Reason, _ text: String) {
+    init(_ reason: Reason, _ text: String, isExpected: Bool = false) {
         self.reason = reason
         self.text = text
+        self.isExpected = isExpected
     }
 
     static let notAllowed = PeerRefusal(.address, "IP address not allowed")

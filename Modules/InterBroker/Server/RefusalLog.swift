@@ -19,6 +19,9 @@ final class RefusalLog: Sendable {
         now: NIODeadline = .now()
     ) {
         metrics.recordRefusal(refusal.reason)
+        if refusal.isExpected {
+            return InterBrokerLogLines.refusedAsExpected(refusal, from: peer(), logger)
+        }
         guard let unlogged = budget.withLock({ $0.take(refusal.reason, now: now) }) else { return }
         InterBrokerLogLines.refused(refusal, from: peer(), unlogged: unlogged, logger)
     }
