@@ -149,7 +149,7 @@ extension ClusterController {
         }
         // Brokers that are removed stay in the list for ever, and a plan takes a while.
         guard metadata.brokers.contains(where: { metadata.isLeaving($0.id) }) else { return }
-        let room = Self.copyMovesMax - metadata.advancingReassignmentCount
+        let room = movesAllowed - metadata.advancingReassignmentCount
         guard room > 0, !leaderState.isEmptyingBrokers, knowsFullBrokers else { return }
         var balancer = metadata.balancer(replicasMax: configuration.partitionsPerBrokerMax)
         let full = leaderState.fullBrokers.sorted()

@@ -204,6 +204,7 @@ extension ClusterController {
         noteClock(request.unixMilliseconds, of: id)
         leaderState?.tracker.noteWrites(of: id, hang: request.hasHangingWrites == true)
         noteDisks(of: id, in: request.session, areFull: request.hasFullDisks == true)
+        noteWaitingMoves(Set(request.waitingMoves ?? []), of: id)
         leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         called(id, giving: request.givenKey)
         leaderState?.pushes.holds(request.metadataVersion, id)

@@ -76,7 +76,7 @@ extension ClusterController {
         let metadata = store.metadata
         let limit = configuration.partitionsPerBrokerMax
         let missing = metadata.missingCopies(
-            atMost: Self.copyMovesMax,
+            atMost: movesAllowed,
             replicasMax: limit - limit / 10,
             avoiding: leaderState.fullBrokers.sorted()
         )
@@ -125,6 +125,29 @@ extension ClusterController {
     /// How many partitions may be moving at the same time before more copies are added or moved
     /// away; 10.
     static let copyMovesMax = 10
+
+    /// `copyMovesMax`, and one more for each move that seems to advance but waits at lost records.
+    ///
+    /// The metadata do not show that. Such a move copies nothing, perhaps for ever.
+    var movesAllowed: Int {
+        let metadata = store.metadata
+        var waiting: Set<RaftGroupID> = []
+        for (id, groups) in leaderState?.waitingMoves ?? [:]
+        where metadata.broker(id)?.isOnline == true {
+            waiting.formUnion(groups)
+        }
+        guard !waiting.isEmpty else { return Self.copyMovesMax }
+        let count: Int = metadata.advancingReassignments.count { waiting.contains($0.group) }
+        return Self.copyMovesMax + count
+    }
+
+    /// Notes which of the moves that a broker leads wait at lost records; others may begin then.
+    func noteWaitingMoves(_ groups: Set<RaftGroupID>, of broker: BrokerID) {
+        let known: Set<RaftGroupID> = leaderState?.waitingMoves[broker] ?? []
+        guard groups != known else { return }
+        leaderState?.waitingMoves[broker] = groups
+        leaderState?.needsPlan = true
+    }
 
     /// Takes the members that a group has committed; commits them if they differ from the metadata.
     ///

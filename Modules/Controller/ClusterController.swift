@@ -89,6 +89,8 @@ public actor ClusterController {
         var fullBrokers: Set<BrokerID> = []
         /// The session of each broker's last heartbeat: a registration says nothing of disks.
         var diskReporters: [BrokerID: SessionID] = [:]
+        /// The moves that wait at lost records, by the last heartbeats of their leaders.
+        var waitingMoves: [BrokerID: Set<RaftGroupID>] = [:]
         /// Whether moves that give topics more copies are being committed.
         var isAddingCopies = false
         /// Whether moves away from decommissioned brokers are being committed.

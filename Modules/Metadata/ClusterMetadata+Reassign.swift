@@ -102,8 +102,11 @@ extension ClusterMetadata {
     /// The others wait for a broker or for lost data, perhaps for ever. They copy nothing, so they
     /// do not count where the number of moves is limited. Nor do moves to a broker that leaves:
     /// they wait for another target.
-    public var advancingReassignmentCount: Int {
-        reassignments.map(\.info).count { info in
+    public var advancingReassignmentCount: Int { advancingReassignments.count }
+
+    /// The partitions that ``advancingReassignmentCount`` counts.
+    public var advancingReassignments: [PartitionInfo] {
+        reassignments.map(\.info).filter { info in
             let replacesOnlyCopy = info.brokers.count == 1 && !info.adding.isEmpty
             return !replacesOnlyCopy && info.adding.allSatisfy { isAt($0) && !isLeaving($0.broker) }
                 && info.canHaveLeader { isAt($0) } && hasTargetMajority(info)

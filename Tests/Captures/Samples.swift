@@ -98,7 +98,8 @@ package enum Samples {
             listeners: [ListenerAddress(name: "secure", host: "h", port: 9093)],
             unixMilliseconds: 1_700_000_000_000,
             hasHangingWrites: true,
-            hasFullDisks: true
+            hasFullDisks: true,
+            waitingMoves: [1001]
         ),
         ReportLeadersRequest(
             session: SessionID(id),

@@ -183,6 +183,28 @@ import Testing
         }
     }
 
+    @Test func `moves that wait at lost records do not hold up a decommissioning`() async throws {
+        let world = try await started()
+        let creation = TopicCreation(
+            name: try name("damaged"),
+            topicID: TopicID(UniqueID(high: 7, low: 7)),
+            assignments: Array(repeating: [4], count: ClusterController.copyMovesMax)
+        )
+        _ = try await world.log.propose(.createTopic(creation))
+        try await world.settle { world.metadata.startedReplicas(on: 4).count == 10 }
+        let groups: [RaftGroupID] = world.metadata.startedReplicas(on: 4).map(\.group)
+        for group in groups {
+            let move = PartitionReassignment(group: group, brokers: [2])
+            _ = try await world.log.propose(.reassignPartition(move))
+        }
+        _ = try await ask(world, .decommission, 1)
+        await world.controller.emptyLeavingBrokers()
+        await world.finishTasks()
+        #expect(world.metadata.reassignmentCount == 10, "they seem to be copying")
+        world.brokers.change(4) { $0.waitingMoves = groups }
+        try await world.settle("the others begin") { world.metadata.reassignmentCount == 16 }
+    }
+
     @Test(arguments: [[4, 2, 3], [4]] as [[BrokerID]])
     func `a broker that died while a copy moved there can be decommissioned`(
         target: [BrokerID]

@@ -189,6 +189,8 @@ final class FakeBrokers: InterBrokerCommunicator {
         var leaders: [RaftGroupID: LeaderReport] = [:]
         /// Groups whose data are damaged.
         var suspects: Set<RaftGroupID> = []
+        /// The moves that its heartbeats name as waiting at lost records.
+        var waitingMoves: [RaftGroupID]?
         var starts = 0
         /// The orders to start something that were carried out.
         var started: [StartPartitionRaftGroupRequest] = []

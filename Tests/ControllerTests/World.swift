@@ -233,6 +233,7 @@ struct World {
                 featureLevel: brokers[broker.id.rawValue].featureLevel,
                 moreDirectories: brokers[broker.id.rawValue].furtherDirectories
             )
+            request.waitingMoves = brokers[broker.id.rawValue].waitingMoves
             let answer = try? await controller.heartbeat(request, of: broker.id)
             guard answer?.wantGroups == true else { continue }
             request.groups = brokers.hosted(broker.id.rawValue)

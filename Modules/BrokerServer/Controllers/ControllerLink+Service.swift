@@ -120,6 +120,7 @@ extension ControllerLink {
         let key = configuration.orders?.key
         let logReached = configuration.logAge()?.reached
         let hosted = try await broker.all { $0.shard.hostedReplicas() }.flatMap(\.self)
+        let waiting = try await broker.all { $0.shard.reassigner.waitingMoves }.flatMap(\.self)
         let moreDirectories = state.told(configuration.furtherLogs())
         let start = NIODeadline.now()
         let (request, controllers) = try await broker.run { broker in
@@ -136,18 +137,15 @@ extension ControllerLink {
                 listeners: listeners,
                 unixMilliseconds: broker.unixMilliseconds,
                 hasHangingWrites: hangs ? true : nil,
-                hasFullDisks: broker.shard.manager.areAllDisksFull ? true : nil
+                hasFullDisks: broker.shard.manager.areAllDisksFull ? true : nil,
+                waitingMoves: waiting.isEmpty ? nil : waiting
             )
             return (request, broker.metadata.controllers)
         }
         do {
             let answer = try await ask(request, attempts: 2, within: configuration.patience)
             await remember(controllers)
-            if await configuration.orders?.leaderAnswered(showsKey: answer.showsKey ?? false)
-                == true
-            {
-                BrokerLogLines.leaderShowsNoKey(leaderAddress, logger)
-            }
+            await noteLeader(showsKey: answer.showsKey ?? false)
             let areOlder = answer.metadataVersion < request.metadataVersion
             olderAnswers = areOlder ? olderAnswers + 1 : 0
             let hasForgotten = olderAnswers > Self.olderAnswersMax
@@ -181,6 +179,12 @@ extension ControllerLink {
             // the registration.
             if !Task.isCancelled { isRegistered = false }
             throw error
+        }
+    }
+
+    private func noteLeader(showsKey: Bool) async {
+        if await configuration.orders?.leaderAnswered(showsKey: showsKey) == true {
+            BrokerLogLines.leaderShowsNoKey(leaderAddress, logger)
         }
     }
 

@@ -62,6 +62,11 @@ final class Reassigner {
     /// Whether a group is one of them.
     func moves(_ group: RaftGroupID) -> Bool { works[group] != nil }
 
+    /// Those whose copy here has lost entries: they may wait until an operator deletes these.
+    var waitingMoves: [RaftGroupID] {
+        works.keys.filter { shard.table.partition(of: $0)?.replica?.lacksEntries == true }
+    }
+
     /// Looks at a group at the end of this turn: its members, its leader or its target changed.
     ///
     /// Not at once, since changes are told from inside of what changes.

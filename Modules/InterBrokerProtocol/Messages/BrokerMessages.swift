@@ -202,6 +202,9 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     public var hasHangingWrites: Bool?
     /// True if all its disks are full; otherwise nil, as from older releases.
     public var hasFullDisks: Bool?
+    /// The moving groups that it leads and whose copy there has lost entries; nil if there are
+    /// none, as from older releases.
+    public var waitingMoves: [RaftGroupID]?
 
     /// Makes a value from its fields.
     public init(
@@ -217,7 +220,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         listeners: [ListenerAddress]? = nil,
         unixMilliseconds: Int64? = nil,
         hasHangingWrites: Bool? = nil,
-        hasFullDisks: Bool? = nil
+        hasFullDisks: Bool? = nil,
+        waitingMoves: [RaftGroupID]? = nil
     ) {
         self.session = session
         self.metadataVersion = metadataVersion
@@ -232,6 +236,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         self.unixMilliseconds = unixMilliseconds
         self.hasHangingWrites = hasHangingWrites
         self.hasFullDisks = hasFullDisks
+        self.waitingMoves = waitingMoves
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -248,6 +253,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         case unixMilliseconds = "unix_ms"
         case hasHangingWrites = "hanging_writes"
         case hasFullDisks = "full_disks"
+        case waitingMoves = "waiting_moves"
     }
 }
 
