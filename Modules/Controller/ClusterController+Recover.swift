@@ -161,11 +161,17 @@ extension ClusterController {
         }
         guard !leaving.isEmpty else { return }
         let brokers = leaving.map { "\($0.broker)" }.joined(separator: ", ")
+        // The metadata may show a majority that is none, and then the move is ordered again.
+        let decommissioned = leaving.first { store.metadata.isLeaving($0.broker) }
+        var again = ""
+        if let id = decommissioned?.broker {
+            again = ". If it begins again, first martlet cluster decommission \(id) --cancel"
+        }
         throw RequestFailure(
             .invalidRequest,
             """
             the partition is being moved away from broker \(brokers): take that back first, with \
-            martlet cluster reassign and --cancel
+            martlet cluster reassign and --cancel\(again)
             """
         )
     }

@@ -136,7 +136,7 @@ import Testing
         #expect(try await world.reassign("orders", to: [1]).errorCode == 0)
         let refused = try await world.controller.recoverPartition(recovery)
         #expect(refused.errorCode == 42 && refused.message.contains("away from broker 2, 3"))
-        #expect(world.brokers[1].alone.isEmpty)
+        #expect(world.brokers[1].alone.isEmpty && !refused.message.contains("decommission"))
         #expect(try await world.reassign("orders", to: nil).errorCode == 0)
         for id: Int32 in [2, 3] { try await world.lose(id) }
         #expect(try await world.controller.recoverPartition(recovery).errorCode == 0)

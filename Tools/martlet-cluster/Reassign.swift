@@ -73,12 +73,18 @@ struct Reassign: ToolCommand {
             if let target { await warnOfFullDisks(target, moves.map(\.partition), client) }
             if let target, !yes { try await ask(moves.map(\.partition), target.count, client) }
             let draining = cancel ? await Self.leavingDecommissioned(client) : [:]
+            let unled = await Self.withoutLeader(among: Array(draining.keys), client)
             var begun: [ReassignmentWatch] = []
             var firstError: (any Error)?
             for (move, outcome) in zip(moves, try await client.reassign(moves)) {
                 if let error = outcome.error {
                     Terminal.say("martlet cluster: cannot move '\(move.partition)'")
                     firstError = firstError ?? error
+                } else if let found = unled[move.partition] {
+                    // It needs a leader or a recovery first, and a new target would prevent that.
+                    Terminal.say("martlet cluster: '\(move.partition)' cannot go back yet")
+                    let watch = ReassignmentWatch(move.partition, to: nil)
+                    firstError = firstError ?? Self.leaderless(watch, away: found.offline)
                 } else if let broker = draining[move.partition] {
                     Terminal.say("martlet cluster: '\(move.partition)' will move again")
                     firstError = firstError ?? Self.stillLeaving(broker)
@@ -110,6 +116,18 @@ struct Reassign: ToolCommand {
             return [:]
         }
         return moves.compactMapValues { $0.removing.first(where: leaving.contains) }
+    }
+
+    /// Those of the partitions that have no leader.
+    private static func withoutLeader(
+        among names: [PartitionName],
+        _ client: ClusterClient
+    ) async -> [PartitionName: PartitionDescription] {
+        let topics = Set(names.map(\.topic)).sorted()
+        guard !topics.isEmpty, let cluster = try? await client.survey(topics: topics) else {
+            return [:]
+        }
+        return cluster.partitionsByName.filter { $0.value.leader < 0 && names.contains($0.key) }
     }
 
     private static func stillLeaving(_ broker: Int32) -> ToolFailure {

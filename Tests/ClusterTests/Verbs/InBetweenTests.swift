@@ -106,6 +106,28 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a decommission does not stand in the way of a recovery`() async throws {
+            try await TestCluster.run("recover-leaving") { cluster in
+                try await cluster.succeed("topic", "create two --replication-factor 2")
+                try await cluster.succeed("cluster", "reassign two --to 1,2")
+                #expect(try await cluster.broker(3).stop() == .status(0))
+                try await cluster.succeed("cluster", "reassign two --to 1,3 --no-wait")
+                try await cluster.succeed("cluster", "decommission 2 --no-wait")
+                cluster.broker(2).send(SIGKILL)
+                try await eventually("the cluster misses two brokers") {
+                    try await cluster.metadata().brokers.count == 1
+                }
+                try await eventually("the recovery names both ways on") {
+                    try await cluster.attempt("topic", "recover two/0 --yes --timeout 3")
+                        .errors.contains("If it begins again")
+                }
+                let run = try await cluster.attempt("cluster", "reassign two/0 --cancel")
+                #expect(run.errors.contains("two-0 has no leader"), "\(run.report)")
+                #expect(!run.errors.contains("--to"), "\(run.report)")
+                try await cluster.succeed("topic", "recover two/0 --yes")
+            }
+        }
+
         @Test(arguments: ["3", "1,3"])
         func `a partition that lacks only its new copy is not under-replicated`(target: String)
             async throws
