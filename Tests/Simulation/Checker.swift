@@ -221,9 +221,8 @@ extension Checker {
         }
         if message.type == .appendResponse, !message.reject, message.index > 0 {
             let shadow = shadows[key] ?? DurableShadow()
-            // A later term's write may have cut the entries since: this answer is just late then.
             require(
-                shadow.lastIndex >= message.index || shadow.term > message.term,
+                shadow.allows(acknowledgement: message),
                 "AcknowledgedIsDurable: \(message.from.short) of group \(group) acknowledged "
                     + "\(message.index), and \(shadow.lastIndex) is stored"
             )

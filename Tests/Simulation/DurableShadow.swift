@@ -12,6 +12,8 @@ struct DurableShadow {
     private var terms: [Term] = []
     /// Of each write that is on its way, the first entry that it replaces.
     private var cuts: [LogIndex] = []
+    /// The term to which the last write rose, if it brought entries or a snapshot as well; else 0.
+    private var replacingTerm: Term = 0
 
     init() {}
 
@@ -47,6 +49,15 @@ struct DurableShadow {
         index <= start || self.term(at: index) == term
     }
 
+    /// Whether an acknowledgement may leave now, right after the write for which it has waited.
+    ///
+    /// Its entries must be stored, with one exception: a later leader has replaced them before they
+    /// were handed to the disk. Then one write brings that leader's term and entries, and they are
+    /// never stored. That is safe, since entries that a later leader lacks are never committed.
+    func allows(acknowledgement answer: Message) -> Bool {
+        lastIndex >= answer.index || replacingTerm > answer.term
+    }
+
     /// Notes a write that is on its way.
     mutating func expect(_ message: Message) {
         var first = LogIndex(UInt64.max)
@@ -62,6 +73,8 @@ struct DurableShadow {
     /// Takes what a write has made stable.
     mutating func take(_ message: Message) {
         if !cuts.isEmpty { cuts.removeFirst() }
+        let changesLog = message.snapshot != nil || !message.entries.isEmpty
+        replacingTerm = changesLog && message.term > term ? message.term : 0
         if let metadata = message.snapshot?.metadata {
             (start, startTerm, terms) = (metadata.index, metadata.term, [])
         }
