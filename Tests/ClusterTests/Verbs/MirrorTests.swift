@@ -259,6 +259,8 @@ extension ClusterTests {
             try await TestCluster.run("backup-refused", Self.oneBroker) { cluster in
                 let folder = "\(cluster.directory)/files"
                 let setting = "martlet.dead.letter.topic=dead"
+                // A new cluster is ready a moment before it takes this setting.
+                try await cluster.controllers[0].untilLogged("uses feature level ")
                 try await Self.run("topic", ["create", "jobs", "--config", setting], cluster)
                 try await Self.run("produce", ["jobs"], cluster, input: "one\n")
                 try await Self.run("backup", ["jobs", "--to", folder], cluster)

@@ -54,6 +54,8 @@ extension ClusterTests {
                     return result
                 }
                 let setting = "--replication-factor 1 --config martlet.dead.letter.topic=dead"
+                // A new cluster is ready a moment before it takes this setting.
+                try await cluster.controllers[0].untilLogged("uses feature level ")
                 let made = try await run("topic create jobs \(setting)")
                 #expect(made.errors.contains("topic 'dead' does not exist"), "\(made.report)")
                 let advice = "martlet topic create \(cluster.choice) dead\n"
