@@ -271,7 +271,14 @@ extension ClusterTests {
                 let victim = leader % 3 + 1
                 try await cluster.spoil("a-record-125", on: victim)
                 try await cluster.succeed("cluster", "reassign a/0 --to \(victim) --yes")
-                _ = try await cluster.partitionsInSync("a")
+                // The scrub believes any broker, and they hear of the end one after the other.
+                for broker in cluster.brokers {
+                    try await eventually("broker \(broker.number) knows the only copy") {
+                        let heard = try await cluster.metadata("a", from: broker)
+                        guard let now = heard.topics.first?.partitions.first else { return false }
+                        return now.replicas.map(\.id) == [victim] && now.isrs.map(\.id) == [victim]
+                    }
+                }
                 let scrubbed = try await cluster.scrub("a")
                 #expect(scrubbed.isSuccess, "\(scrubbed.report)")
             }
