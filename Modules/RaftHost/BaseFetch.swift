@@ -8,7 +8,7 @@ import RaftLog
 ///
 /// - Thread: the group's event loop.
 final class BaseFetch {
-    /// The leader's snapshot, which waits for them; nil if they replace what is damaged here.
+    /// The snapshot that waits for them; nil if they replace what is damaged here.
     var snapshot: Message?
     /// Who is asked for them.
     var source: NodeID

@@ -10,7 +10,7 @@ import Telemetry
 extension RaftManager {
     // MARK: Who lacks them
 
-    /// Whether a leader's snapshot has to wait for the records before it, which are fetched first.
+    /// Whether a snapshot has to wait for the records before it, which are fetched first.
     func holdsBack(_ message: Message, for replica: Replica) -> Bool {
         guard message.type == .snapshot, let snapshot = message.snapshot,
             let state = SnapshotState(snapshot.data), let first = state.baseStart
@@ -20,7 +20,7 @@ extension RaftManager {
         let isForCore =
             message.term >= replica.core.term && metadata.index > replica.core.commit
             && (try? replica.log.term(at: metadata.index)) != metadata.term
-        guard isForCore || replica.maySkip(to: snapshot) else { return false }
+        guard isForCore || RepairMessage.isOne(message) else { return false }
         if let fetch = replica.baseFetch, fetch.snapshot?.snapshot?.metadata == metadata,
             fetch.source == message.from
         {
@@ -219,6 +219,7 @@ extension RaftManager {
         fetch.ticksLeft = BaseFetch.patienceTicks
         if let snapshot = fetch.snapshot {
             replica.log.begin(with: copy)
+            if RepairMessage.isOne(snapshot) { return replica.skip(to: snapshot, hasBase: true) }
             return receive(snapshot, for: replica, hasBase: true)
         }
         fetch.isBusy = true

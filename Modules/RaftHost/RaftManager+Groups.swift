@@ -418,9 +418,6 @@ extension RaftManager: RaftMessageSink {
             return replica.fallSilent()
         }
         if !hasBase, holdsBack(message, for: replica) { return }
-        if let snapshot = message.snapshot, replica.maySkip(to: snapshot) {
-            return replica.skip(to: snapshot, from: message.from)
-        }
         if message.type == .transferLeader { return handOver(replica, to: message.from) }
         if isTooMuch(message, for: replica) { return }
         if message.type == .appendResponse, message.reject { metrics.appendsRejected.add() }

@@ -18,7 +18,8 @@ enum RepairMessage {
     /// Whether a message is not for the core.
     static func isOne(_ message: Message) -> Bool {
         message.context == context
-            && (message.type == .append || (message.type == .appendResponse && message.reject))
+            && (message.type == .append || message.type == .snapshot
+                || (message.type == .appendResponse && message.reject))
     }
 
     /// Asks another replica for an entry, or for a run of them.
@@ -56,7 +57,7 @@ enum RepairMessage {
         return message
     }
 
-    /// Asks a leader for its snapshot, which stands for an entry.
+    /// Asks another replica for its snapshot, which stands for an entry.
     ///
     /// To an older release it is a question for that entry.
     static func question(snapshotOf index: LogIndex, from: Replica, to node: NodeID) -> Message {
@@ -67,6 +68,14 @@ enum RepairMessage {
 
     /// Whether a question asks for a snapshot.
     static func isForSnapshot(_ question: Message) -> Bool { question.commit != 0 }
+
+    /// Answers with a snapshot; only replicas that know this answer ask for it.
+    static func answer(snapshot: Snapshot, from: Replica, to node: NodeID) -> Message {
+        var message = Message(type: .snapshot, to: node, from: from.nodeID, term: from.term)
+        message.snapshot = snapshot
+        message.context = context
+        return message
+    }
 
     /// Answers with a state, in the place of the entry after which it was saved.
     static func answer(state: StatePoint, from: Replica, to node: NodeID) -> Message {
@@ -150,6 +159,7 @@ extension RaftManager {
         guard let replica = table[received.group], message.to == replica.nodeID,
             !replica.isSuspect, replica.repairSources.contains(message.from)
         else { return }
+        if message.type == .snapshot { return replica.skip(to: message) }
         if message.type == .append {
             if RepairMessage.isAboutState(message) { return replica.takeFirstState(received) }
             take(message, for: replica)

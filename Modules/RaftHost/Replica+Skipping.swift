@@ -2,16 +2,16 @@ import Model
 import Raft
 import RaftLog
 
-/// How often a leader was asked for its snapshot, in the place of one damaged entry.
+/// How often others were asked for a snapshot, in the place of one damaged entry.
 struct SnapshotRequests {
     private(set) var count = 0
-    /// When it is asked next; the manager's ticks.
+    /// When one is asked next; the manager's ticks.
     private(set) var nextTick: UInt64 = 0
 
-    /// Whether it was asked for about half a minute: leaders before 0.10.45 never answer.
+    /// Whether they were asked for about half a minute: releases before 0.10.45 never answer.
     var areInVain: Bool { count > 6 }
 
-    /// Counts one more. The pause doubles up to a minute, since a snapshot may be large.
+    /// Counts one more; the pause doubles up to a minute, since a snapshot may be large.
     mutating func add(at tick: UInt64) {
         nextTick = tick + min(600, 5 << UInt64(min(count, 7)))
         count += 1
@@ -19,11 +19,11 @@ struct SnapshotRequests {
 }
 
 /// A replica may wait at a damaged entry of which the others have only a snapshot. Then it takes
-/// the leader's snapshot for the entries up to there, and keeps those behind it.
+/// such a snapshot for the entries up to there, and keeps those behind it.
 ///
 /// So it stays a voter all the time. Raft itself ignores a snapshot of committed entries.
 extension Replica {
-    /// Asks the leader for its snapshot when it is time; called at every tick while it is damaged.
+    /// Asks for a snapshot when it is time; called at every tick while this replica is damaged.
     ///
     /// - Parameter others: the replicas that are asked for damaged entries.
     func askForSnapshot(among others: [NodeID]) {
@@ -35,57 +35,35 @@ extension Replica {
         guard let place, baseFetch?.snapshot == nil else { return }
         let entry = repairs.entries[place]
         guard manager.ticks >= entry.snapshotRequests.nextTick else { return }
-        if leadership.isLeader {
-            // Only a follower can take a snapshot.
-            let whole = voters.filter { entry.compacted[$0] != nil }
-            if let next = manager.successor(of: self, among: whole) { transferLeadership(to: next) }
-            manager.markDirty(self)
-        } else {
-            guard entry.compacted[core.leader] != nil else { return }
-            let index = entry.damage.index
-            let question = RepairMessage.question(snapshotOf: index, from: self, to: core.leader)
-            manager.sender?.send(id, question, chain: nil, on: .live)
-        }
         repairs.entries[place].snapshotRequests.add(at: manager.ticks)
+        // A leader can take none, but its time runs all the same: it must not stay for ever.
+        let sources = others.filter { entry.compacted[$0] != nil }
+        guard !leadership.isLeader, !sources.isEmpty else { return }
+        // Followers are asked, too: if this log is the longest, none of them can be elected.
+        // Each is asked twice in a row, since the first question makes it read its state.
+        let node = sources[entry.snapshotRequests.count / 2 % sources.count]
+        let question = RepairMessage.question(snapshotOf: entry.damage.index, from: self, to: node)
+        manager.sender?.send(id, question, chain: nil, on: .live)
     }
 
-    /// Sends this leader's snapshot to a replica that has asked for it.
+    /// Sends the snapshot to a replica that has asked for it.
     ///
     /// A partition's state is read from disk first: then the next question gets it.
     func sendSnapshot(to node: NodeID) {
-        guard core.role == .leader, manager.sender?.takesCatchUp(to: node.owner) ?? false else {
-            return
-        }
+        guard manager.sender?.takesCatchUp(to: node.owner) ?? false else { return }
         manager.markDirty(self)
         guard let snapshot = try? log.snapshot() else { return }
-        let message = Message(
-            type: .snapshot,
-            to: node,
-            from: nodeID,
-            term: term,
-            snapshot: snapshot
-        )
-        manager.sender?.send(id, message, chain: nil, on: .catchUp)
+        let answer = RepairMessage.answer(snapshot: snapshot, from: self, to: node)
+        manager.sender?.send(id, answer, chain: nil, on: .catchUp)
     }
 
-    /// Whether a leader's snapshot stands for a damaged entry at which this replica waits.
+    /// Goes on behind the snapshot in an answer, if that helps; falls silent if it does not fit.
     ///
-    /// Its members must be committed here, too: a start takes the entries up to them for committed.
-    func maySkip(to snapshot: Snapshot) -> Bool {
-        let (index, members) = (snapshot.metadata.index, snapshot.metadata.confState)
-        guard isDamaged, let state = SnapshotState(snapshot.data) else { return false }
-        let confIndex = max(index, state.confIndex ?? 0)
-        guard log.confIndex <= confIndex, confIndex <= core.lastSkippable ?? 0,
-            [members.voters, members.votersOutgoing, members.learners].joined().contains(nodeID)
-        else { return false }
-        let covered = repairs.entries.filter { $0.damage.index <= index }
-        // Of a run of lost entries, the rest cannot be repaired without the beginning.
-        return covered.allSatisfy { $0.damage.last <= index }
-            && covered.contains { $0.damage.last > applied && $0.snapshotRequests.count > 0 }
-    }
-
-    /// Goes on behind a snapshot for which ``maySkip(to:)`` holds; falls silent if it does not fit.
-    func skip(to snapshot: Snapshot, from leader: NodeID) {
+    /// - Parameter hasBase: whether the cleaned records before it are here.
+    func skip(to answer: Message, hasBase: Bool = false) {
+        guard let snapshot = answer.snapshot, maySkip(to: snapshot),
+            hasBase || !manager.holdsBack(answer, for: self)
+        else { return }
         let index = snapshot.metadata.index
         do {
             try node.adopt(snapshot.metadata.confState)
@@ -99,8 +77,25 @@ extension Replica {
             return fallSilent()
         }
         repairs.entries.removeAll { $0.damage.last <= index }
-        LogLines.entriesSkipped(self, from: leader, manager.logger)
+        LogLines.entriesSkipped(self, from: answer.from, manager.logger)
         manager.announceTail(of: self)
         manager.markDirty(self)
+    }
+
+    /// Whether a snapshot stands for a damaged entry at which this replica waits.
+    ///
+    /// Its members must be committed here, too: a start takes the entries up to them for committed.
+    private func maySkip(to snapshot: Snapshot) -> Bool {
+        let (index, members) = (snapshot.metadata.index, snapshot.metadata.confState)
+        guard isDamaged, hold == nil, let state = SnapshotState(snapshot.data) else { return false }
+        let confIndex = max(index, state.confIndex ?? 0)
+        guard log.confIndex <= confIndex, confIndex <= core.lastSkippable ?? 0,
+            (try? log.term(at: index)) == snapshot.metadata.term,
+            [members.voters, members.votersOutgoing, members.learners].joined().contains(nodeID)
+        else { return false }
+        let covered = repairs.entries.filter { $0.damage.index <= index }
+        // Of a run of lost entries, the rest cannot be repaired without the beginning.
+        return covered.allSatisfy { $0.damage.last <= index }
+            && covered.contains { $0.damage.last > applied }
     }
 }

@@ -342,7 +342,7 @@ public final class GroupLog {
 
     // MARK: Snapshots
 
-    /// Lets the log begin behind a leader's snapshot, and keeps the entries after it.
+    /// Lets the log begin behind another replica's snapshot, and keeps the entries after it.
     ///
     /// This is for a state machine that cannot get past a damaged entry. It counts here at once.
     ///

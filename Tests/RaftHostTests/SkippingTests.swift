@@ -85,13 +85,19 @@ import Testing
         #expect(try logs.offsets(cluster, host) == Self.left)
     }
 
-    @Test func `a leader that waits at such an entry hands over`() throws {
-        let (cluster, whole, damaged) = try stuck()
-        cluster.kill(whole)
-        try #require(cluster.run(ticks: 300) { damaged.contains { $0.manager?.leaderCount == 1 } })
-        try cluster.start(whole)
-        #expect(cluster.run(ticks: 900) { areWhole(damaged, cluster) })
-        for host in damaged { #expect(try logs.offsets(cluster, host) == Self.left) }
+    @Test func `the longest log takes a follower's snapshot when the leader is lost`() throws {
+        let (cluster, leader) = try logs.started()
+        let others = cluster.hosts.prefix(3).filter { $0 !== leader }
+        let (longest, behind) = (others[0], others[1])
+        try #require(try logs.clean(cluster, behind) != nil)
+        cluster.kill(behind)
+        try logs.addSegment(cluster, leader)
+        try damage([longest], cluster)
+        cluster.kill(leader)
+        for host in others { try cluster.start(host) }
+        try #require(cluster.replica(longest)?.highWatermark == 0)
+        #expect(cluster.run(ticks: 600) { cluster.leaders().count == 1 })
+        for host in others { #expect(try logs.offsets(cluster, host) == Self.left) }
     }
 
     @Test func `a replica learns of members that have changed before the snapshot`() throws {
