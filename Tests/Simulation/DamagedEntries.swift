@@ -28,8 +28,9 @@ struct DamagedEntries {
         let others = unserved.filter { $0.group == key.group && $0.index == key.index }
         let whole = voters.filter { node in node != key.node && !others.contains { $0.node == node }
         }
-        guard !whole.isEmpty else { return false }
-        if !unserved.contains(key) { unserved.append(key) }
+        // The first damage may have changed the batch's length: the next would hit another one.
+        guard !whole.isEmpty, !unserved.contains(key) else { return false }
+        unserved.append(key)
         struck.insert(key)
         return true
     }
@@ -41,11 +42,7 @@ struct DamagedEntries {
 extension Simulation {
     /// Damages an entry on each of several replicas of a group, while they run.
     func damageEntries() -> Bool {
-        let plans = plans.filter { plan in
-            plan.voters.count >= 3 && plan.change == nil && plan.lost.isEmpty
-                && plan.unstarted.isEmpty && plan.removed.isEmpty && plan.vacancies == 0
-        }
-        guard let plan = random.pick(plans), !hosts.contains(where: \.isDamaged) else {
+        guard let plan = random.pick(soundPlans), !hosts.contains(where: \.isDamaged) else {
             return false
         }
         let replicas = plan.voters.compactMap { hosts[Int($0.owner) - 1].replica(plan.group) }
@@ -61,6 +58,48 @@ extension Simulation {
             count += 1
         }
         return count > 0
+    }
+
+    /// Ends the processes of followers, which then cannot apply an entry that their leader has
+    /// compacted: it is damaged, and the states behind it are lost.
+    func damageCompactedEntries() -> Bool {
+        guard sabotage == nil, seed % 5 == 2, jobs.isEmpty, let plan = random.pick(soundPlans),
+            let leader = leader(of: plan.group), !hosts.contains(where: \.isDamaged)
+        else { return false }
+        var count = 0
+        for node in plan.voters where node != leader.nodeID {
+            let (place, host) = (Int(node.owner) - 1, hosts[Int(node.owner) - 1])
+            // No state may be on its way to become the beginning of the log.
+            guard let replica = host.replica(plan.group), !replica.isSuspect,
+                host.writer.count == 0, host.reader.count == 0
+            else { continue }
+            replica.log.adoptBeginning()
+            let index = min(leader.log.firstIndex - 1, replica.applied)
+            let first = replica.log.firstIndex
+            guard first <= index else { continue }
+            let chosen = first + UInt64(random.below(Int(index - first) + 1))
+            let key = DamagedEntries.Key(group: plan.group, index: chosen, node: node)
+            guard damage(key, plan.voters) else { continue }
+            let folder = "/\(replica.log.identity.topicID)-\(replica.log.identity.partition)/"
+            fall(place, .nothing, "loses states")
+            for path in host.files.paths where path.contains(folder) {
+                let name = path.split(separator: "/").last?.split(separator: ".") ?? []
+                guard name.count == 2, name[1] == "state" || name[1] == "recent",
+                    UInt64(name[0]) ?? 0 >= chosen.rawValue
+                else { continue }
+                try? host.files.remove(path)
+            }
+            count += 1
+        }
+        return count > 0
+    }
+
+    /// The groups of three or more voters whose members stay as they are.
+    private var soundPlans: [GroupPlan] {
+        plans.filter { plan in
+            plan.voters.count >= 3 && plan.change == nil && plan.lost.isEmpty
+                && plan.unstarted.isEmpty && plan.removed.isEmpty && plan.vacancies == 0
+        }
     }
 
     private func damage(_ key: DamagedEntries.Key, _ voters: [NodeID]) -> Bool {

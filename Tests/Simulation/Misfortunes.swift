@@ -51,7 +51,7 @@ extension Simulation {
             return false  // It is counted when a write is lost.
         case .clockJump: return jump(place)
         case .transfer: return transfer()
-        case .entryDamage: return damageEntries()
+        case .entryDamage: return damageCompactedEntries() || damageEntries()
         }
         return true
     }
