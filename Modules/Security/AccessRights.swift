@@ -79,7 +79,7 @@ public final class AccessRights: Sendable {
         var entries: [Principal: Entries] = [:]
         for rule in rules {
             guard let principal = Principal(text: rule.principal) else { continue }
-            let host = IPAddressBits(rule.host)
+            let host = rule.hostAddress
             guard host != nil || rule.host == AccessRule.wildcard else { continue }
             let entry = Entry(rule: rule, host: host, operations: rule.operations)
             entries[principal, default: Entries()].add(entry)
@@ -227,6 +227,14 @@ extension AccessRule {
         }
     }
 
+    /// The address that the rule names; nil if it is for any, or names none.
+    ///
+    /// Older releases took a zone, as in `fe80::1%eth0`. It is left out here: with it, a machine
+    /// without such an interface could not read the address, and would deny nothing.
+    public var hostAddress: IPAddressBits? {
+        IPAddressBits(String(decoding: host.utf8.prefix { $0 != UInt8(ascii: "%") }, as: UTF8.self))
+    }
+
     /// Why no cluster takes the rule, as a sentence; nil if it makes sense.
     public var refusal: String? {
         for text in [resource.name, principal, host] {
@@ -242,6 +250,9 @@ extension AccessRule {
         }
         guard Principal(text: principal) != nil else {
             return "A principal is written as User:NAME, not as \(principal)."
+        }
+        guard !host.utf8.contains(UInt8(ascii: "%")) else {
+            return "A host has no zone (%): a rule counts for the address at every interface."
         }
         guard host == Self.wildcard || IPAddressBits(host) != nil else {
             return "A host is an IP address or \(Self.wildcard), not \(host)."

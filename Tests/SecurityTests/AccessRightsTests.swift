@@ -157,6 +157,16 @@ import Testing
         }
     }
 
+    @Test func `a new rule has no zone, and an old one denies without that interface, too`() {
+        #expect(Self.deny(.read, host: "fe80::1%lo").refusal != nil)
+        let rights = AccessRights([Self.allow(.read), Self.deny(.read, host: "fe80::1%absent0")])
+        func mayRead(from host: String) -> Bool {
+            let client = AccessClient(Principal("alice"), host: IPAddressBits(host))
+            return rights.decision(on: .read, .topic("orders"), by: client).isAllowed
+        }
+        #expect(!mayRead(from: "fe80::1") && mayRead(from: "fe80::2"))
+    }
+
     @Test func `a name that Swift takes for the same is another user's`() {
         let kelvin = "\u{212A}ate"
         #expect(kelvin == "Kate" && Principal(kelvin) != Principal("Kate"))
