@@ -107,27 +107,52 @@ struct Remove: ToolCommand {
         }
     }
 
+    /// The ways in which rules write the address of --host; only nil, for any, without that.
+    ///
+    /// Brokers compare the host of a filter as a text, as Kafka does. But `::1` and
+    /// `0:0:0:0:0:0:0:1` are one address, and so are `10.0.0.1` and `::ffff:10.0.0.1`.
+    private func hostSpellings(_ client: ClusterClient) async throws -> [String?] {
+        guard let typed = rights.host?.text else { return [nil] }
+        var known: [AccessRule] = []
+        do {
+            known = try await client.accessRules(AccessRuleFilter(principal: user.text))
+        } catch {
+            // A user may be allowed to change rules, and forbidden to see them.
+            guard case .refused(.clusterAuthorizationFailed, _) = error else { throw error }
+        }
+        let address = IPAddressBits(typed)
+        let same: [String] = known.filter { $0.hostAddress == address }.map(\.host)
+        return Set(same + [typed]).sorted().map { Optional($0) }
+    }
+
+    /// The filters that mean a rule at any of these hosts, whether it allows or forbids.
+    private static func filters(for rule: AccessRule, at hosts: [String?]) -> [AccessRuleFilter] {
+        hosts.map { host in
+            AccessRuleFilter(
+                kind: rule.resource.kind,
+                name: rule.resource.name,
+                pattern: rule.pattern == .literal ? .literal : .prefixed,
+                principal: rule.principal,
+                host: host,
+                operation: rule.operation
+            )
+        }
+    }
+
     func perform() async throws {
         let rules = rights.rules(.allow, user.text)
-        let filters =
-            all
-            ? [AccessRuleFilter(principal: user.text)]
-            : rules.map { rule in
-                AccessRuleFilter(
-                    kind: rule.resource.kind,
-                    name: rule.resource.name,
-                    pattern: rule.pattern == .literal ? .literal : .prefixed,
-                    principal: rule.principal,
-                    host: rights.host == nil ? nil : rule.host,
-                    operation: rule.operation
-                )
-            }
         try await cluster.withClient("martlet-acl") { client in
+            let hosts = try await hostSpellings(client)
+            let filters: [AccessRuleFilter] =
+                all
+                ? [AccessRuleFilter(principal: user.text)]
+                : rules.flatMap { Self.filters(for: $0, at: hosts) }
             let removed = try await client.removeRules(filters)
             for rule in removed { print("removed: \(printable(rule.sentence))") }
             var missing: [String] = []
-            for (rule, filter) in zip(rules, filters) where !removed.contains(where: filter.matches)
-            {
+            for rule in rules {
+                let own = Self.filters(for: rule, at: hosts)
+                if own.contains(where: { removed.contains(where: $0.matches) }) { continue }
                 // --transactional-id also stands for this rule, which other tools need not make.
                 if rule.operation == .describe, rights.operation.isEmpty { continue }
                 missing.append("\(rule.operation.word) \(ResourceArgument(rule).text)")

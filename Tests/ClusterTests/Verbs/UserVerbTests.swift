@@ -194,6 +194,30 @@ extension ClusterTests {
             try await broker.waitUntilReady()
         }
 
+        @Test func `a rule is removed however its address is written`() async throws {
+            try await TestCluster.run("acl-hosts", Self.oneBroker) { cluster in
+                for host in ["::1", "0:0:0:0:0:0:0:1", "::ffff:10.0.0.1", "10.0.0.2"] {
+                    let made = try await Self.run(
+                        cluster,
+                        "acl",
+                        "allow",
+                        "app",
+                        "--read=t",
+                        "--host=\(host)"
+                    )
+                    try #require(made.isSuccess, "\(made.report)")
+                }
+                let both = try await cluster.succeed("acl", "remove app --read t --host ::1")
+                #expect(both.split(separator: "\n").count == 2, "\(both)")
+                let mapped = try await cluster.succeed("acl", "remove app --read t --host 10.0.0.1")
+                #expect(mapped == "removed: app may read t from ::ffff:10.0.0.1\n")
+                let none = try await cluster.attempt("acl", "remove app --read t --host 10.0.0.1")
+                #expect(none.errors.contains("no such rule: read t"), "\(none.report)")
+                let rest = try await cluster.succeed("acl", "remove app --all")
+                #expect(rest == "removed: app may read t from 10.0.0.2\n")
+            }
+        }
+
         @Test func `rules are made, explained and removed`() async throws {
             try await TestCluster.run("acl-verb", Self.oneBroker) { cluster in
                 let allowed = try await Self.run(
