@@ -97,7 +97,9 @@ extension ModernGroup {
         }
         let before = member.assignment.assigned
         let isJoining = beat.epoch == MemberHeartbeat.joining
-        reconcile(&member, as: beat.memberID, owned: isJoining ? [] : beat.owned, context)
+        let reported: Set<GroupPartition>? = isJoining ? [] : beat.owned
+        if let reported { member.confirm(reported) }
+        reconcile(&member, as: beat.memberID, owned: reported, context)
         let assigned = member.assignment.assigned
         if let owned = beat.owned {
             member.knowsAssignment =
@@ -183,7 +185,10 @@ extension ModernGroup {
         _ context: GroupContext
     ) -> MemberAssignment? {
         func mayRead(_ partitions: [GroupPartition: Int32]) -> Bool {
-            !partitions.isEmpty && (owned?.contains { partitions[$0] != nil } ?? true)
+            guard let owned else {
+                return partitions.keys.contains { member.mayHaveBegun($0.topic, context) }
+            }
+            return !partitions.isEmpty && owned.contains { partitions[$0] != nil }
         }
         var next = member.assignment
         guard !mayRead(next.revoking) else { return nil }
@@ -312,6 +317,24 @@ extension ModernGroup {
 }
 
 extension ModernMember {
+    /// Notes what it says that it reads; only its own topics, so that the room for that is limited.
+    fileprivate mutating func confirm(_ owned: Set<GroupPartition>) {
+        var topics: Set<TopicID> = []
+        for one in owned where assignment.assigned[one] != nil || assignment.revoking[one] != nil {
+            topics.insert(one.topic)
+        }
+        confirmedTopics = topics
+    }
+
+    /// Whether it may have begun to read a topic that it was given.
+    ///
+    /// librdkafka passes over a topic that was deleted before it has learnt its name. It would
+    /// never say that it has given it up, and would get nothing else until it is removed.
+    fileprivate func mayHaveBegun(_ topic: TopicID, _ context: GroupContext) -> Bool {
+        guard let confirmedTopics, !confirmedTopics.contains(topic) else { return true }
+        return context.topics.groupTopic(topic) != nil
+    }
+
     /// Gives a member more time between its heartbeats whenever it has taken a new connection.
     ///
     /// librdkafka waits for an answer only as long as the interval, and then connects again. Far

@@ -21,6 +21,8 @@ struct ModernMember: Sendable {
     var visibility: TopicVisibility?
     /// Whether it is known to have heard of `assignment.assigned`.
     var knowsAssignment = false
+    /// Those of its topics that it last said it reads; nil until it has told this coordinator.
+    var confirmedTopics: Set<TopicID>?
     /// Whether it was told to send its heartbeats in short intervals.
     var isAttentive = false
     /// Since when the connection of its last heartbeat or join is trusted: see `ConnectionTrust`.
