@@ -173,10 +173,14 @@ extension BackupManifest {
     /// - Parameter settings: all that count for the topic, also those of its cluster.
     public func mayMissTombstones(of topic: String, settings: [String: String], now: Int64) -> Bool
     {
-        guard settings["cleanup.policy"]?.contains("compact") == true,
-            let kept = settings["delete.retention.ms"].flatMap({ Int64($0) }),
-            let saved = topics.first(where: { $0.name == topic })
-        else { return false }
+        guard let saved = topics.first(where: { $0.name == topic }) else { return false }
+        // The settings of the last run may have been in force until a moment ago.
+        let former = settings.merging(saved.settings) { $1 }
+        let times = [settings, former].compactMap { one -> Int64? in
+            guard one["cleanup.policy"]?.contains("compact") == true else { return nil }
+            return one["delete.retention.ms"].flatMap { Int64($0) }
+        }
+        guard let kept = times.min() else { return false }
         return saved.partitions.contains {
             !$0.files.isEmpty && now - max(0, lastCopy(of: $0)) > kept
         }

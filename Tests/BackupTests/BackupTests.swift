@@ -93,6 +93,17 @@ import Testing
         #expect(manifest.lacks == ["orders-0 lacks all from offset 102 on: no leader answered"])
     }
 
+    @Test func `new settings do not hide missed tombstones`() throws {
+        var (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
+        manifest.topics[0].settings = ["cleanup.policy": "compact", "delete.retention.ms": "1000"]
+        let last = manifest.time + 1000
+        for (policy, kept) in [("delete", "1000"), ("compact", "9000")] {
+            let settings = ["cleanup.policy": policy, "delete.retention.ms": kept]
+            #expect(!manifest.mayMissTombstones(of: "orders", settings: settings, now: last))
+            #expect(manifest.mayMissTombstones(of: "orders", settings: settings, now: last + 1))
+        }
+    }
+
     @Test func `a run that has not copied a topic does not hide missed tombstones`() throws {
         var (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
         let settings = ["cleanup.policy": "compact", "delete.retention.ms": "1000"]
