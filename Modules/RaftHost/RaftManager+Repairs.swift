@@ -284,7 +284,8 @@ extension RaftManager {
             answer.reject && answer.from == replica.core.leader
             && entry.isHopeless(askedOf: others.count)
         guard isGone || isLetGo, entry.damage.last > replica.applied,
-            entry.snapshotRequests.areInVain, replica.baseFetch?.snapshot == nil
+            replica.repairs.snapshotRequests.areInVain(at: replica.applied),
+            replica.baseFetch?.snapshot == nil
         else { return }
         let next = max(entry.damage.index, replica.applied + 1)
         let reason = "entry \(next) is damaged, and the others have only a snapshot of it"

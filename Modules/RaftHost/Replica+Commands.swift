@@ -156,10 +156,13 @@ extension Replica {
     /// each shard: another one that is full or slow could hold all places for ever.
     func fetchFirstState() {
         guard log.wantsFirstState else { return }
-        let owners = members.filter { needsSnapshot($0) }.map(\.owner)
+        let owners = (members.filter { needsSnapshot($0) } + repairs.snapshotAskers).map(\.owner)
         let isFirst = owners.contains { manager.snapshotsByOwner[$0, default: 0] == 0 }
         guard isFirst || manager.maySendState, log.takeWantedState() else { return }
-        if repairs.leftBehind == log.firstIndex - 1 { return log.finishRead(of: blankFirstState) }
+        if repairs.leftBehind == log.firstIndex - 1 {
+            log.finishRead(of: blankFirstState)
+            return firstStateWasRead()
+        }
         manager.snapshotsUnderWay += 1
         for owner in owners { manager.snapshotsByOwner[owner, default: 0] += 1 }
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
@@ -173,6 +176,7 @@ extension Replica {
                 case .success(let state): replica.log.finishRead(of: state)
                 case .failure(let error): replica.firstStateFailed(error)
                 }
+                replica.firstStateWasRead()
             }
         }
     }

@@ -16,8 +16,6 @@ struct Repairs {
         var lacking: Set<NodeID> = []
         /// Ticks until somebody is asked again.
         var ticksLeft = 0
-        /// How often a snapshot was asked for in its place.
-        var snapshotRequests = SnapshotRequests()
 
         /// Whether so many others were asked for it often enough.
         func isHopeless(askedOf others: Int) -> Bool { attempts >= Repairs.roundsMax * others }
@@ -49,6 +47,11 @@ struct Repairs {
     var hasToldOfPlace = false
     /// Whether the refusal of another replica's records was logged; false once some are taken.
     var hasToldOfRefusal = false
+
+    /// How often a snapshot was asked for in the place of damaged entries.
+    var snapshotRequests = SnapshotRequests()
+    /// The replicas that have asked for a snapshot, while its state is being read.
+    var snapshotAskers: [NodeID] = []
 
     /// When other replicas have asked for damaged entries, or declined to lead; in ticks.
     var asked: [NodeID: UInt64] = [:]

@@ -2,19 +2,24 @@ import Model
 import Raft
 import RaftLog
 
-/// How often others were asked for a snapshot, in the place of one damaged entry.
+/// How often a replica has asked others for a snapshot, since it last applied an entry.
 struct SnapshotRequests {
     private(set) var count = 0
-    /// When one is asked next; the manager's ticks.
-    private(set) var nextTick: UInt64 = 0
+    /// When it asks next; the manager's ticks.
+    private var nextTick: UInt64 = 0
+    /// The last entry that it had applied when it asked.
+    private var applied: LogIndex = 0
 
-    /// Whether they were asked for about half a minute: releases before 0.10.45 never answer.
-    var areInVain: Bool { count > 6 }
+    /// Whether it has asked for about half a minute: releases before 0.10.45 never answer.
+    func areInVain(at applied: LogIndex) -> Bool { self.applied == applied && count > 6 }
 
-    /// Counts one more; the pause doubles up to a minute, since a snapshot may be large.
-    mutating func add(at tick: UInt64) {
+    /// Counts one more if it is time; the pause doubles up to a minute, as snapshots may be large.
+    mutating func add(at tick: UInt64, applied: LogIndex) -> Bool {
+        if self.applied != applied { (self.applied, count, nextTick) = (applied, 0, 0) }
+        guard tick >= nextTick else { return false }
         nextTick = tick + min(600, 5 << UInt64(min(count, 7)))
         count += 1
+        return true
     }
 }
 
@@ -27,34 +32,51 @@ extension Replica {
     ///
     /// - Parameter others: the replicas that are asked for damaged entries.
     func askForSnapshot(among others: [NodeID]) {
-        let place = repairs.entries.firstIndex { entry in
+        let entry = repairs.entries.first { entry in
             entry.damage.last > applied && !entry.compacted.isEmpty
                 && (entry.isHopeless(askedOf: others.count)
                     || others.allSatisfy { entry.compacted[$0] != nil })
         }
-        guard let place, baseFetch?.snapshot == nil else { return }
-        let entry = repairs.entries[place]
-        guard manager.ticks >= entry.snapshotRequests.nextTick else { return }
-        repairs.entries[place].snapshotRequests.add(at: manager.ticks)
+        guard let entry, baseFetch?.snapshot == nil,
+            repairs.snapshotRequests.add(at: manager.ticks, applied: applied)
+        else { return }
         // A leader can take none, but its time runs all the same: it must not stay for ever.
         let sources = others.filter { entry.compacted[$0] != nil }
         guard !leadership.isLeader, !sources.isEmpty else { return }
         // Followers are asked, too: if this log is the longest, none of them can be elected.
-        // Each is asked twice in a row, since the first question makes it read its state.
-        let node = sources[entry.snapshotRequests.count / 2 % sources.count]
+        let node = sources[repairs.snapshotRequests.count % sources.count]
         let question = RepairMessage.question(snapshotOf: entry.damage.index, from: self, to: node)
         manager.sender?.send(id, question, chain: nil, on: .live)
     }
 
-    /// Sends the snapshot to a replica that has asked for it.
-    ///
-    /// A partition's state is read from disk first: then the next question gets it.
+    /// Sends the snapshot to a replica that has asked for it; a partition's state is read first.
     func sendSnapshot(to node: NodeID) {
-        guard manager.sender?.takesCatchUp(to: node.owner) ?? false else { return }
+        if !repairs.snapshotAskers.contains(node) { repairs.snapshotAskers.append(node) }
+        if let snapshot = try? log.snapshot() { answerAskers(with: snapshot) }
         manager.markDirty(self)
-        guard let snapshot = try? log.snapshot() else { return }
-        let answer = RepairMessage.answer(snapshot: snapshot, from: self, to: node)
-        manager.sender?.send(id, answer, chain: nil, on: .catchUp)
+    }
+
+    /// Answers those who wait for the state at the log's beginning, now that its read has ended.
+    func firstStateWasRead() {
+        guard !repairs.snapshotAskers.isEmpty, !isStopped, !isSuspect else { return }
+        if let snapshot = try? log.snapshot() { answerAskers(with: snapshot) }
+        // They ask again.
+        repairs.snapshotAskers = []
+    }
+
+    private func answerAskers(with snapshot: Snapshot) {
+        let hasBase = SnapshotState(snapshot.data)?.baseStart != nil
+        for node in repairs.snapshotAskers
+        where manager.sender?.takesCatchUp(to: node.owner) ?? false {
+            // One that the core has sent takes the place of the whole log there.
+            if sentSnapshots.contains(where: { $0.node == node && !$0.isForRepair }) { continue }
+            // The records before it must not be cleaned again while they are copied.
+            if hasBase { sentSnapshot(to: node, isForRepair: true) }
+            let answer = RepairMessage.answer(snapshot: snapshot, from: self, to: node)
+            manager.sender?.send(id, answer, chain: nil, on: .catchUp)
+        }
+        repairs.snapshotAskers = []
+        manager.scheduleFlush()
     }
 
     /// Goes on behind the snapshot in an answer, if that helps; falls silent if it does not fit.
@@ -70,6 +92,9 @@ extension Replica {
             storage.writes.append(try log.prepare(skippingTo: snapshot))
             storage.isWriteAwaited = true
             holdStatesUntilStored()
+            var stored = AwaitedWrite(replica: self, last: nil, responses: [])
+            stored.tellStored = { [self] in directory.removeSkipped(of: id) }
+            storage.unsubmitted.append(stored)
             node.skipApplying(through: index)
             try restore(snapshot)
         } catch {

@@ -10,6 +10,8 @@ extension Replica {
     struct SentSnapshot {
         let node: NodeID
         var ticksLeft: Int
+        /// Whether its receiver has asked for it because of damage; the core knows nothing of it.
+        let isForRepair: Bool
         /// The last piece of the records before the log that was sent for it.
         var piece: SentPiece?
         /// Whether the receiver's disk has been full since it last asked for a piece.
@@ -65,10 +67,10 @@ extension Replica {
     }
 
     /// Notes that a snapshot goes out.
-    func sentSnapshot(to node: NodeID) {
+    func sentSnapshot(to node: NodeID, isForRepair: Bool = false) {
         sentSnapshots.removeAll { $0.node == node }
         let ticks = manager.options.snapshotTicksMax
-        sentSnapshots.append(SentSnapshot(node: node, ticksLeft: ticks))
+        sentSnapshots.append(SentSnapshot(node: node, ticksLeft: ticks, isForRepair: isForRepair))
     }
 
     /// Tells the core of snapshots that have arrived.
@@ -77,6 +79,7 @@ extension Replica {
     func noticeArrivedSnapshots() {
         guard !sentSnapshots.isEmpty else { return }
         sentSnapshots.removeAll { sent in
+            if sent.isForRepair { return false }
             guard let progress = node.progress(of: sent.node), progress.state == .snapshot else {
                 return true
             }
@@ -90,7 +93,7 @@ extension Replica {
     func ageSnapshots() {
         guard !sentSnapshots.isEmpty else { return }
         for place in sentSnapshots.indices { sentSnapshots[place].ticksLeft -= 1 }
-        for sent in sentSnapshots where sent.ticksLeft <= 0 {
+        for sent in sentSnapshots where sent.ticksLeft <= 0 && !sent.isForRepair {
             LogLines.snapshotLost(self, to: sent.node, manager.logger)
             node.reportSnapshot(sent.node, failed: true)
         }
@@ -100,7 +103,7 @@ extension Replica {
 
     /// Has a snapshot sent again if its receiver was full, has given it up, and has room now.
     private func repeatSnapshotWithRoom() {
-        for (place, sent) in sentSnapshots.enumerated() {
+        for (place, sent) in sentSnapshots.enumerated() where !sent.isForRepair {
             let silence = manager.options.snapshotTicksMax - sent.ticksLeft
             if !manager.hasRoom(on: sent.node, for: self) {
                 sentSnapshots[place].metFullDisk = true

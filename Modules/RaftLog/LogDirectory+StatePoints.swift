@@ -311,6 +311,14 @@ extension LogDirectory {
         }
     }
 
+    /// Removes the files of entries that a group has skipped, without waiting for a checkpoint.
+    ///
+    /// To be called when the write of ``GroupLog/prepare(skippingTo:)`` is durable.
+    public func removeSkipped(of group: RaftGroupID) {
+        guard let store = writer.store(of: group) else { return }
+        writer.forget(before: store.view.withLock { $0.start }, of: store) { _ in }
+    }
+
     /// Lets a group's log begin after an applied entry until the process ends; no file changes.
     ///
     /// The group's log hears of it by itself the next time it is used. Nothing happens if the
@@ -371,20 +379,24 @@ extension LogWriter {
         with base: LogBase? = nil,
         completion: @escaping Completion
     ) {
+        let begun: Completion = { result in
+            guard case .success = result else { return completion(result) }
+            self.forget(before: place, of: store, completion: completion)
+        }
+        let beginning = CleanedBeginning(former: former, base: base)
+        put(WriteItem(change: .truncatePrefix(store, place, beginning), completion: begun))
+    }
+
+    /// Removes the files before a place at which a durable frame has let a log begin.
+    func forget(before place: LogPoint, of store: GroupStore, completion: @escaping Completion) {
         let removed: Completion = { result in
             if case .success = result, store.state.start.index >= place.index {
                 self.remove(before: place, of: store)
             }
             completion(result)
         }
-        let begun: Completion = { result in
-            guard case .success = result else { return completion(result) }
-            // One damaged frame must not bring the old beginning back: so another one follows it.
-            let again = WriteItem.Change.forgetPrefix(store, place)
-            self.put(WriteItem(change: again, completion: removed))
-        }
-        let beginning = CleanedBeginning(former: former, base: base)
-        put(WriteItem(change: .truncatePrefix(store, place, beginning), completion: begun))
+        // One damaged frame must not bring the old beginning back: so another one follows it.
+        put(WriteItem(change: .forgetPrefix(store, place), completion: removed))
     }
 
     /// Gives up after a failure to write on the housekeeper's thread, but for a lack of room.

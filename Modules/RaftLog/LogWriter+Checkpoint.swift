@@ -20,10 +20,6 @@ extension LogWriter.FramedPart {
     func needsCheckpoint(_ formerGroups: Set<RaftGroupID>) -> Bool {
         records.contains { record in
             if case .created = record { return formerGroups.contains(store.identity.group) }
-            if case .snapshot(let mark) = record, !mark.replacesLog {
-                // The entries before it were skipped, or none of them is kept.
-                return records.contains { $0.beginning == mark.point }
-            }
             guard case .configuration(let members, _) = record else { return record.replacesLog }
             if store.state.suspicion != nil { return true }
             let node = store.identity.node

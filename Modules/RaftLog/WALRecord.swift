@@ -70,11 +70,6 @@ enum WALRecord: Equatable, Sendable {
         if case .snapshot(let mark) = self { mark.replacesLog } else { false }
     }
 
-    /// Where it lets the log begin, while the entries behind that stay; nil for other records.
-    var beginning: LogPoint? {
-        if case .prefixTruncated(let point, _) = self { point } else { nil }
-    }
-
     var code: Code {
         switch self {
         case .entry: .entry

@@ -66,6 +66,19 @@ import Testing
         }
     }
 
+    @Test func `the source's log is not cleaned while its records are copied, only then`() throws {
+        let (cluster, leader, damaged) = try stuck()
+        let replica = try #require(cluster.replica(damaged[0]))
+        // The first piece is lost, so the copy takes a second.
+        cluster.loses = { BaseMessage.isOne($0) && $0.type == .append }
+        try #require(cluster.run(ticks: 300) { replica.baseFetch?.copy != nil })
+        #expect(try logs.clean(cluster, leader) == nil)
+        cluster.loses = { _ in false }
+        #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
+        #expect(cluster.run { cluster.replica(leader)?.log.isBeginningHeld == false })
+        #expect(try logs.clean(cluster, leader) != nil)
+    }
+
     @Test func `a loss of power before the snapshot is durable loses no entry`() throws {
         let (cluster, _, damaged) = try stuck()
         let host = damaged[0]
