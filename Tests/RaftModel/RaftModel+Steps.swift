@@ -294,6 +294,11 @@ extension RaftModel {
             $0 == old && $1 == new
         }) {
             return
+        } else if nodes[place].role == .follower,
+            configurations.drop(while: { $0 != old }).contains(new)
+        {
+            // A snapshot in the place of damaged entries: the same as to apply several changes.
+            return
         }
         let last = configurations.last ?? Configuration()
         let isNext =
