@@ -129,7 +129,7 @@ extension ModernGroup {
             memberID: beat.memberID,
             epoch: member.assignment.epoch,
             interval: member.isAttentive ? min(usual, shortInterval * member.slowness) : usual,
-            assignment: mustTell ? offer(to: member, context.now) : nil
+            assignment: mustTell ? offer(to: member, context) : nil
         )
     }
 
@@ -138,12 +138,17 @@ extension ModernGroup {
     /// A client speaks only when its partitions change. If it has missed those that it is to give
     /// up, it sees no change and stays silent. It may still be about to read them, so they cannot
     /// be freed. But nobody else has them: it may take them once more, and then gives them up.
-    private func offer(to member: ModernMember, _ now: CoordinatorTime) -> Set<GroupPartition> {
+    private func offer(to member: ModernMember, _ context: GroupContext) -> Set<GroupPartition> {
         let assigned = Set(member.assignment.assigned.keys)
         let revoking = Set(member.assignment.revoking.keys)
         guard !revoking.isEmpty, revoking == member.unconfirmed else { return assigned }
-        let waited = member.rebalanceTimeout - (member.revocationEnd - now.uptime)
-        return waited < settings.secondOfferTime ? assigned : assigned.union(revoking)
+        let waited = member.rebalanceTimeout - (member.revocationEnd - context.now.uptime)
+        guard waited >= settings.secondOfferTime else { return assigned }
+        // Its application must get no records of a topic that it has unsubscribed from.
+        let matched = member.subscription.pattern.flatMap { patterns[$0]?.matches?.topics } ?? []
+        let names = Set(revoking.map(\.topic)).compactMap { context.topics.groupTopic($0)?.name }
+        let isWanted = Set(names).isSubset(of: member.subscription.topics + matched)
+        return isWanted ? assigned.union(revoking) : assigned
     }
 
     /// The time between heartbeats of members for which something is about to change.

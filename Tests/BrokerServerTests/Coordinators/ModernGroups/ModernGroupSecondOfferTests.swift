@@ -32,6 +32,14 @@ import Testing
         #expect(try driver.beat("b").assignment == missed)
     }
 
+    @Test func `a member does not get a topic again that it has unsubscribed from`() throws {
+        try begin(isTaken: false)
+        let epoch = try #require(driver.group?.members["a"]).assignment.epoch
+        var beat = MemberHeartbeat(memberID: "a", epoch: epoch, owned: nil)
+        beat.topics = ["t"]
+        #expect(try driver.answer(beat).assignment == driver.topics.partitions("t"))
+    }
+
     @Test func `a member that is slow to give a partition up does not get it again`() throws {
         try begin(isTaken: true)
         #expect(try driver.beat("a").assignment == driver.topics.partitions("t"))
