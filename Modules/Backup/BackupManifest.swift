@@ -170,12 +170,21 @@ extension BackupManifest.Topic {
 extension BackupManifest {
     /// Whether a run at `now` may come too late for records that delete keys which this backup has.
     ///
-    /// - Parameter settings: all that count for the topic, also those of its cluster.
-    public func mayMissTombstones(of topic: String, settings: [String: String], now: Int64) -> Bool
-    {
+    /// - Parameters:
+    ///   - topic: its name.
+    ///   - settings: all that count for the topic, also those of its cluster.
+    ///   - inherited: what would count without settings of its own, as far as that is known.
+    ///   - now: the time of the run.
+    /// - Returns: false if the backup has nothing of the topic.
+    public func mayMissTombstones(
+        of topic: String,
+        settings: [String: String],
+        inherited: [String: String] = [:],
+        now: Int64
+    ) -> Bool {
         guard let saved = topics.first(where: { $0.name == topic }) else { return false }
         // The settings of the last run may have been in force until a moment ago.
-        let former = settings.merging(saved.settings) { $1 }
+        let former = settings.merging(inherited) { $1 }.merging(saved.settings) { $1 }
         let times = [settings, former].compactMap { one -> Int64? in
             guard one["cleanup.policy"]?.contains("compact") == true else { return nil }
             return one["delete.retention.ms"].flatMap { Int64($0) }

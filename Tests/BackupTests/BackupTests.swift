@@ -104,6 +104,20 @@ import Testing
         }
     }
 
+    @Test func `a setting in the place of a default does not hide missed tombstones`() throws {
+        var (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
+        manifest.topics[0].settings = ["cleanup.policy": "compact"]
+        let warns = [1000, 1001].map { (pause: Int64) -> Bool in
+            manifest.mayMissTombstones(
+                of: "orders",
+                settings: ["cleanup.policy": "compact", "delete.retention.ms": "9000"],
+                inherited: ["cleanup.policy": "delete", "delete.retention.ms": "1000"],
+                now: manifest.time + pause
+            )
+        }
+        #expect(warns == [false, true])
+    }
+
     @Test func `a run that has not copied a topic does not hide missed tombstones`() throws {
         var (_, manifest) = try Self.make(MemoryFiles(), batches: 1)
         let settings = ["cleanup.policy": "compact", "delete.retention.ms": "1000"]

@@ -424,8 +424,15 @@ final class BackupRun: Sendable {
                 let configs = try? await client.configs(ofTopic: topic.name)
             else { continue }
             let settings = Dictionary(configs.map { ($0.name, $0.value ?? "") }) { $1 }
-            guard before.mayMissTombstones(of: topic.name, settings: settings, now: manifest.time)
-            else { continue }
+            var inherited: [String: String] = [:]
+            for config in configs { inherited[config.name] = config.inherited }
+            let mayMiss = before.mayMissTombstones(
+                of: topic.name,
+                settings: settings,
+                inherited: inherited,
+                now: manifest.time
+            )
+            guard mayMiss else { continue }
             Terminal.say(
                 """
                 martlet backup: warning: the last backup is older than delete.retention.ms of \
