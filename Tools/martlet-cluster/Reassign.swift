@@ -184,11 +184,15 @@ struct Reassign: ToolCommand {
         let topics = Set(partitions.map(\.topic)).sorted()
         let cluster = try await client.describe(topics: topics)
         let described = cluster.partitionsByName
-        // Copies that are only coming do not count yet.
+        // Copies that are only coming do not count yet. Nor do those count that are given up
+        // already, such as the new copy of a cancelled move.
         let ongoing = try await client.reassignmentsByName()
         let counts = partitions.compactMap { name -> Int? in
-            let adding = ongoing[name]?.adding ?? []
-            return described[name]?.replicas.count { !adding.contains($0) }
+            guard let replicas = described[name]?.replicas else { return nil }
+            guard let move = ongoing[name] else { return replicas.count }
+            let present: Int = replicas.count { !move.adding.contains($0) }
+            let wanted: Int = move.replicas.count { !move.removing.contains($0) }
+            return min(present, wanted)
         }.filter { $0 > copies }
         guard let most = counts.max() else { return }
         let risk =

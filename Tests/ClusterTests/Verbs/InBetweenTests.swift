@@ -124,6 +124,9 @@ extension ClusterTests {
                 let run = try await cluster.attempt("cluster", "reassign two/0 --cancel")
                 #expect(run.errors.contains("two-0 has no leader"), "\(run.report)")
                 #expect(!run.errors.contains("--to"), "\(run.report)")
+                // The copy of the cancelled move is still listed, but was never one of the two.
+                let fewer = try await cluster.attempt("cluster", "reassign two/0 --to 1")
+                #expect(fewer.errors.contains("1 copy instead of 2"), "\(fewer.report)")
                 try await cluster.succeed("topic", "recover two/0 --yes")
             }
         }
