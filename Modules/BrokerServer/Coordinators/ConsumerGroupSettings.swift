@@ -63,8 +63,6 @@ public struct ConsumerGroupSettings: Sendable {
     var shortHeartbeatInterval: TimeAmount = .milliseconds(100)
     /// How long a new member's free partitions wait for those that others still hold; 400 ms.
     var gatheringTime: TimeAmount = .milliseconds(400)
-    /// When a member hears again of partitions that it is to give up and has never taken; 2 s.
-    var secondOfferTime: TimeAmount = .seconds(2)
     /// Different patterns that the members of one group may subscribe with; 100.
     var patternsMax = 100
     /// Processor time for comparing one pattern with all topics; 2 s.

@@ -101,7 +101,6 @@ extension ModernGroup {
         if let reported { member.confirm(reported) }
         reconcile(&member, as: beat.memberID, owned: reported, context)
         let assigned = member.assignment.assigned
-        if kind == .consumer { member.noteUnconfirmed(reported, before: before) }
         if let owned = beat.owned {
             member.knowsAssignment =
                 owned.count == assigned.count && owned.allSatisfy { assigned[$0] != nil }
@@ -129,26 +128,8 @@ extension ModernGroup {
             memberID: beat.memberID,
             epoch: member.assignment.epoch,
             interval: member.isAttentive ? min(usual, shortInterval * member.slowness) : usual,
-            assignment: mustTell ? offer(to: member, context) : nil
+            assignment: mustTell ? Set(assigned.keys) : nil
         )
-    }
-
-    /// The partitions that an answer names.
-    ///
-    /// A client speaks only when its partitions change. If it has missed those that it is to give
-    /// up, it sees no change and stays silent. It may still be about to read them, so they cannot
-    /// be freed. But nobody else has them: it may take them once more, and then gives them up.
-    private func offer(to member: ModernMember, _ context: GroupContext) -> Set<GroupPartition> {
-        let assigned = Set(member.assignment.assigned.keys)
-        let revoking = Set(member.assignment.revoking.keys)
-        guard !revoking.isEmpty, revoking == member.unconfirmed else { return assigned }
-        let waited = member.rebalanceTimeout - (member.revocationEnd - context.now.uptime)
-        guard waited >= settings.secondOfferTime else { return assigned }
-        // Its application must get no records of a topic that it has unsubscribed from.
-        let matched = member.subscription.pattern.flatMap { patterns[$0]?.matches?.topics } ?? []
-        let names = Set(revoking.map(\.topic)).compactMap { context.topics.groupTopic($0)?.name }
-        let isWanted = Set(names).isSubset(of: member.subscription.topics + matched)
-        return isWanted ? assigned.union(revoking) : assigned
     }
 
     /// The time between heartbeats of members for which something is about to change.
@@ -343,21 +324,6 @@ extension ModernMember {
             topics.insert(one.topic)
         }
         confirmedTopics = topics
-    }
-
-    /// Brings `unconfirmed` up to date after a step.
-    fileprivate mutating func noteUnconfirmed(
-        _ reported: Set<GroupPartition>?,
-        before: [GroupPartition: Int32]
-    ) {
-        let (assigned, revoking) = (assignment.assigned, assignment.revoking)
-        if let reported {
-            unconfirmed = Set(assigned.keys).union(revoking.keys).subtracting(reported)
-            unconfirmed.shrinkIfSparse()
-        } else if assigned != before {
-            unconfirmed = unconfirmed.filter { assigned[$0] != nil || revoking[$0] != nil }
-            for one in assigned.keys where before[one] == nil { unconfirmed.insert(one) }
-        }
     }
 
     /// Whether it may have begun to read a topic that it was given.

@@ -23,8 +23,6 @@ struct ModernMember: Sendable {
     var knowsAssignment = false
     /// Those of its topics that it last said it reads; nil until it has told this coordinator.
     var confirmedTopics: Set<TopicID>?
-    /// Those of its partitions that it has not yet said it reads, as far as this coordinator knows.
-    var unconfirmed: Set<GroupPartition> = []
     /// Whether it was told to send its heartbeats in short intervals.
     var isAttentive = false
     /// Since when the connection of its last heartbeat or join is trusted: see `ConnectionTrust`.
