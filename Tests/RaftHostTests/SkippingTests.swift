@@ -113,6 +113,21 @@ import Testing
         for host in others { #expect(try logs.offsets(cluster, host) == Self.left) }
     }
 
+    @Test func `a replica that cannot apply votes for another when its leader is silent`() throws {
+        let (cluster, leader) = try logs.started()
+        let others = cluster.hosts.prefix(3).filter { $0 !== leader }
+        cluster.loses = { RepairMessage.isOne($0) }
+        try damage([others[0]], cluster)
+        try cluster.start(others[0])
+        let replica = try #require(cluster.replica(others[0]))
+        try #require(cluster.run { replica.core.leader == leader.node })
+        try #require(replica.isDamaged)
+        // Then the leader's lease never ends by itself.
+        replica.node.randomizedElectionTicks = RaftHostOptions().electionTicks
+        cluster.kill(leader)
+        #expect(cluster.run { cluster.leaders().first === others[1] })
+    }
+
     @Test func `a replica learns of members that have changed before the snapshot`() throws {
         let (cluster, host, damaged) = try stuck()
         cluster.loses = { $0.type == .snapshot && $0.to != cluster.hosts[3].node }

@@ -30,6 +30,8 @@ extension RaftNode {
         guard electionElapsed >= randomizedElectionTicks, isPromotable else { return }
         electionElapsed = 0
         try? handle(Message(type: .hup, from: id))
+        // It cannot stand. With the time set back, it would refuse all others for a silent leader.
+        if role == .follower { forgetLeader() }
     }
 
     private mutating func tickHeartbeat() {
