@@ -258,10 +258,10 @@ extension RaftManager {
 
     /// Notes that another replica has only a snapshot of a damaged entry.
     ///
-    /// A replica that has yet to apply the entry asks for that snapshot. If it can take none,
-    /// it is let go once all others have only a snapshot; whoever places replicas has it
-    /// filled anew. The members that it knows may have left long ago, and never answer. So it is
-    /// also let go if it has asked often enough, and the leader can do without it.
+    /// A replica that has yet to apply the entry asks for that snapshot. If it can take none, it is
+    /// let go when its leader can do without it; whoever places replicas has it filled anew. Without
+    /// a leader it stays: its vote is needed, and it may have the newest entries. A leader itself
+    /// is let go once all others have only a snapshot.
     private func noteCompacted(_ answer: Message, _ replica: Replica) {
         let (gone, entries) = (answer.index, replica.repairs.entries)
         var found = entries.firstIndex { $0.damage.last == gone }
@@ -273,13 +273,17 @@ extension RaftManager {
         }
         guard let place = found else { return }
         if replica.repairs.entries[place].compacted[answer.from] == nil {
+            // Questions to others say nothing of what a new source will answer.
+            if entries.allSatisfy({ $0.compacted[answer.from] == nil }) {
+                replica.repairs.snapshotRequests = SnapshotRequests()
+            }
             replica.repairs.entries[place].compacted[answer.from] = answer.commit
             // The next one is asked at once.
             replica.repairs.entries[place].ticksLeft = 0
         }
         let entry = replica.repairs.entries[place]
         let others = replica.repairSources
-        let isGone = !replica.members.isEmpty && others.allSatisfy { entry.compacted[$0] != nil }
+        let isGone = replica.leadership.isLeader && others.allSatisfy { entry.compacted[$0] != nil }
         let isLetGo =
             answer.reject && answer.from == replica.core.leader
             && entry.isHopeless(askedOf: others.count)

@@ -98,7 +98,10 @@ import Testing
         #expect(try logs.offsets(cluster, host) == Self.left)
     }
 
-    @Test func `the longest log takes a follower's snapshot when the leader is lost`() throws {
+    @Test(arguments: [false, true])
+    func `the longest log takes a follower's snapshot when the leader is lost`(
+        afterQuestionsInVain: Bool
+    ) throws {
         let (cluster, leader) = try logs.started()
         let others = cluster.hosts.prefix(3).filter { $0 !== leader }
         let (longest, behind) = (others[0], others[1])
@@ -106,9 +109,17 @@ import Testing
         cluster.kill(behind)
         try logs.addSegment(cluster, leader)
         try damage([longest], cluster)
+        cluster.loses = { $0.type == .snapshot }
+        try cluster.start(longest)
+        let replica = try #require(cluster.replica(longest))
+        if afterQuestionsInVain {
+            let isOver = { replica.repairs.snapshotRequests.areInVain(at: replica.applied) }
+            try #require(cluster.run(ticks: 900, until: isOver))
+        }
         cluster.kill(leader)
-        for host in others { try cluster.start(host) }
-        try #require(cluster.replica(longest)?.highWatermark == 0)
+        cluster.loses = { _ in false }
+        try cluster.start(behind)
+        try #require(replica.highWatermark == 0)
         #expect(cluster.run(ticks: 600) { cluster.leaders().count == 1 })
         for host in others { #expect(try logs.offsets(cluster, host) == Self.left) }
     }
