@@ -259,9 +259,9 @@ extension RaftManager {
     /// Notes that another replica has only a snapshot of a damaged entry.
     ///
     /// A replica that has yet to apply the entry asks for that snapshot. If it can take none, it is
-    /// let go when its leader can do without it; whoever places replicas has it filled anew. Without
-    /// a leader it stays: its vote is needed, and it may have the newest entries. A leader itself
-    /// is let go once all others have only a snapshot.
+    /// let go when its leader can do without it; whoever places replicas has it filled anew.
+    /// Without a leader it stays: its vote is needed, and it may have the newest entries. A leader
+    /// itself is let go once all others have only a snapshot.
     private func noteCompacted(_ answer: Message, _ replica: Replica) {
         let (gone, entries) = (answer.index, replica.repairs.entries)
         var found = entries.firstIndex { $0.damage.last == gone }
