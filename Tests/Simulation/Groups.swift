@@ -12,6 +12,15 @@ struct GroupPlan {
         var new: NodeID?
         /// Those that go.
         var old: [NodeID]
+        /// Nil until a leader was seen without those that go.
+        var mark: Mark?
+    }
+
+    /// Where a leader's log ended when it was first seen with these members.
+    struct Mark {
+        let term: Term
+        let members: ConfState
+        let index: LogIndex
     }
 
     let group: RaftGroupID
@@ -239,6 +248,7 @@ extension Simulation {
         } else if !leaving.isEmpty {
             steps = leaving.map { .init(.removeNode, $0) }
         } else if leader.applied >= checker.commit(of: leader.id) {
+            guard change.old.isEmpty || spreadRemoval(number, leader) else { return }
             plans[number].change = nil
             plans[number].removed += change.old
             plans[number].lost.removeAll { change.old.contains($0) }
@@ -259,6 +269,27 @@ extension Simulation {
             propose(.endSegment(time: Int64(now)), to: leader)
         }
         isTouched[Int(leader.nodeID.owner) - 1] = true
+    }
+
+    /// Has one more entry committed under the new members; true when that is done.
+    ///
+    /// It tells a majority of them that the change is committed. Until then an election may need
+    /// the votes of those that go, so brokers and controllers do not let them go earlier either.
+    private func spreadRemoval(_ number: Int, _ leader: Replica) -> Bool {
+        let members = leader.configuration
+        if let mark = plans[number].change?.mark, mark.term == leader.term, mark.members == members
+        {
+            return leader.applied > mark.index
+        }
+        let mark = GroupPlan.Mark(term: leader.term, members: members, index: leader.log.lastIndex)
+        plans[number].change?.mark = mark
+        let batch = nextNumber
+        nextNumber += 1
+        trace.tell(now, "admin", "settles", "g\(leader.id) with batch \(batch)")
+        // If it is refused, the next batch of a producer does as well.
+        leader.propose(Self.batch(batch, 0), .appended) { _ in }
+        isTouched[Int(leader.nodeID.owner) - 1] = true
+        return false
     }
 
     private func freeOwners(_ number: Int) -> [Int32] {
