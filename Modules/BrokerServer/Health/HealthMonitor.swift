@@ -152,15 +152,18 @@ final class HealthMonitor {
     }
 
     private func judge(_ partition: Partition, _ replica: Replica) -> ClusterHealth.Partition {
+        let isDamaged = replica.lacksEntries || replica.failsToRead || replica.isFirstStateDamaged
         guard !replica.isSuspect, replica.configuration.voters.contains(replica.nodeID) else {
             // A damaged replica has no leader, and neither has a new one at first. The controllers
             // know whether other replicas serve the partition.
             let leader = metadata.leader(of: partition.identity.group)?.node
             // A leader that has died cannot report that it leads no more.
             let isLed = leader.map { $0 != partition.identity.node && metadata.isOnline($0.broker) }
-            return ClusterHealth.Partition(hasLeader: isLed == true, isDamaged: replica.isSuspect)
+            return ClusterHealth.Partition(
+                hasLeader: isLed == true,
+                isDamaged: isDamaged || replica.isSuspect
+            )
         }
-        let isDamaged = replica.lacksEntries || replica.failsToRead || replica.isFirstStateDamaged
         guard partition.leadership.isLeader else {
             return ClusterHealth.Partition(
                 hasLeader: partition.leadership.leader != .none,

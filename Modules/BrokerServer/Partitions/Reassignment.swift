@@ -136,7 +136,10 @@ extension ReassignmentStep {
         let target = membershipTarget(info, reassignment.target, group)
         switch MembershipStep.next(towards: target, in: group.membership) {
         case .wait(let delay): return .wait(delay)
-        case .change(let changes): return .change(changes)
+        case .change(let changes):
+            // A new copy that has stored all entries may still be unable to read them.
+            let damaged = changes.first { $0.type == .addNode && group.needsRepair($0.node) }
+            return damaged.map { .wait(.catchingUp($0.node)) } ?? .change(changes)
         case .transfer(let node): return .transfer(node)
         case nil: return group.isSettled ? .finished : .accept(reassignment.version)
         }
@@ -144,7 +147,7 @@ extension ReassignmentStep {
 
     /// Whether all replicas that stay are damaged, and one that is to leave could repair them.
     ///
-    /// A replica that joins is filled with whole records, so nothing waits while there is one.
+    /// A replica that joins gets its vote only when it is whole, so this is false while one joins.
     private static func dropsLastWholeCopy(_ target: [NodeID], _ group: ReassigningGroup) -> Bool {
         let voters = group.members.voters
         guard target.allSatisfy({ voters.contains($0) && group.needsRepair($0) }) else {

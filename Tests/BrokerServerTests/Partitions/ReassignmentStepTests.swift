@@ -141,8 +141,7 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         one.view.needsRepair = { _ in true }
         one.view.mayRepairLeader = { $0 == n1 }
         #expect(one.step == .waitForRepair)
-        // This one stays anyway.
-        one.view.mayRepairLeader = { $0 == n3 }
+        one.view.mayRepairLeader = { $0 == n3 }  // This one stays anyway.
         #expect(one.step == usual)
     }
 
@@ -171,6 +170,12 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
         #expect(one.step == .verify)
         one.view.progress = { _ in (100, false) }
         #expect(one.step == .verify)
+    }
+
+    @Test func `a damaged learner gets no vote, and no whole copy goes for it`() throws {
+        var one = try Case(own: n1, voters: [n1, n3], learners: [n2], target: [n1, n2])
+        one.view.needsRepair = { $0 == n2 }
+        #expect(one.step == .wait(.catchingUp(n2)))
     }
 
     @Test func `a learner of a cancelled move stays while it may repair the leader`() throws {
