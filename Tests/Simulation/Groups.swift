@@ -360,9 +360,11 @@ extension Simulation {
                 let isHere =
                     plan.started.contains { $0.owner == owner }
                     || plan.unstarted.contains { $0.owner == owner }
+                // Damage that a snapshot stands for is not read, but still needs the others.
+                let isWhole = !hosts.contains { $0.replica(plan.group)?.isDamaged == true }
                 return !isHere
                     || (plan.lost.isEmpty && plan.change == nil && plan.unstarted.isEmpty
-                        && plan.vacancies == 0 && plan.voters.count >= 3)
+                        && plan.vacancies == 0 && plan.voters.count >= 3 && isWhole)
             }
     }
 
