@@ -361,7 +361,7 @@ extension Simulation {
                     plan.started.contains { $0.owner == owner }
                     || plan.unstarted.contains { $0.owner == owner }
                 // Damage that a snapshot stands for is not read, but still needs the others.
-                let isWhole = !hosts.contains { $0.replica(plan.group)?.isDamaged == true }
+                let isWhole = !hosts.contains { $0.replica(plan.group)?.lacksEntries == true }
                 return !isHere
                     || (plan.lost.isEmpty && plan.change == nil && plan.unstarted.isEmpty
                         && plan.vacancies == 0 && plan.voters.count >= 3 && isWhole)
