@@ -43,6 +43,12 @@ extension RaftManager {
             || ticks < replica.repairs.expectsMoreUntil
     }
 
+    /// Whether another member has asked for damaged entries in the last 50 s.
+    public func asksForEntries(_ node: NodeID, _ replica: Replica) -> Bool {
+        eventLoop.preconditionInEventLoop()
+        return replica.repairs.askedForEntries[node].map { ticks <= $0 + Self.repairTicks } ?? false
+    }
+
     /// Whether another member may yet give back what is damaged here.
     ///
     /// It may be damaged itself, at other places. The hope for an entry ends when that member

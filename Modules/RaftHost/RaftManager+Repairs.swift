@@ -165,6 +165,9 @@ extension RaftManager {
             take(message, for: replica)
         } else {
             replica.repairs.asked[message.from] = ticks
+            if message.index <= message.rejectHint {
+                replica.repairs.askedForEntries[message.from] = ticks
+            }
             if RepairMessage.isForSnapshot(message) {
                 return replica.sendSnapshot(to: message.from)
             }

@@ -55,6 +55,8 @@ struct Repairs {
 
     /// When other replicas have asked for damaged entries, or declined to lead; in ticks.
     var asked: [NodeID: UInt64] = [:]
+    /// The same without those that have only declined, as they do behind a slow link.
+    var askedForEntries: [NodeID: UInt64] = [:]
     /// A question of another replica that came while too many entries were being read.
     var postponedQuestion: Message?
 

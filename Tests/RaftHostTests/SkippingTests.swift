@@ -139,6 +139,23 @@ import Testing
         #expect(cluster.run { cluster.leaders().first === others[1] })
     }
 
+    @Test func `a replica that only declines to lead lacks no entries`() throws {
+        let (cluster, host) = try logs.started()
+        let (manager, leader) = (try #require(host.manager), try #require(cluster.replica(host)))
+        let other = try #require(
+            cluster.hosts.first { $0 !== host }.flatMap { cluster.replica($0) }
+        )
+        for isDamaged in [false, true] {
+            let message =
+                isDamaged
+                ? RepairMessage.question(2...2, from: other, to: host.node)
+                : RepairMessage.emptyQuestion(from: other, to: host.node)
+            manager.receive([ReceivedMessage(group: 1001, message: message, chain: nil)])
+            #expect(manager.needsRepair(other.nodeID, leader))
+            #expect(manager.asksForEntries(other.nodeID, leader) == isDamaged)
+        }
+    }
+
     @Test func `a replica learns of members that have changed before the snapshot`() throws {
         let (cluster, host, damaged) = try stuck()
         cluster.loses = { $0.type == .snapshot && $0.to != cluster.hosts[3].node }

@@ -123,6 +123,7 @@ final class Reassigner {
             isAt: { [shard] in shard.shared.metadata.isAt($0) },
             hasRoom: { replica.hasRoom(on: $0) },
             needsRepair: { [shard] in shard.manager.needsRepair($0, replica) },
+            asksForEntries: { [shard] in shard.manager.asksForEntries($0, replica) },
             mayRepairLeader: { [shard] in shard.manager.mayRepair(replica, from: $0) },
             isVerified: work.verification.isFinished,
             lacksEntries: replica.lacksEntries

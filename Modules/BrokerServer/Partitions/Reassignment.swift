@@ -27,6 +27,8 @@ struct ReassigningGroup {
     var hasRoom: (NodeID) -> Bool
     /// Whether a member waits for others to give it back what is damaged.
     var needsRepair: (NodeID) -> Bool
+    /// Whether it has asked for damaged entries; the above also holds for one that is only slow.
+    var asksForEntries: (NodeID) -> Bool = { _ in false }
     /// Whether a member, even a damaged one, may have entries that the leader has lost.
     var mayRepairLeader: (NodeID) -> Bool
     /// Whether the leader's copy was scrubbed for this target.
@@ -138,7 +140,7 @@ extension ReassignmentStep {
         case .wait(let delay): return .wait(delay)
         case .change(let changes):
             // A new copy that has stored all entries may still be unable to read them.
-            let damaged = changes.first { $0.type == .addNode && group.needsRepair($0.node) }
+            let damaged = changes.first { $0.type == .addNode && group.asksForEntries($0.node) }
             return damaged.map { .wait(.catchingUp($0.node)) } ?? .change(changes)
         case .transfer(let node): return .transfer(node)
         case nil: return group.isSettled ? .finished : .accept(reassignment.version)
@@ -147,7 +149,7 @@ extension ReassignmentStep {
 
     /// Whether all replicas that stay are damaged, and one that is to leave could repair them.
     ///
-    /// A replica that joins gets its vote only when it is whole, so this is false while one joins.
+    /// A replica that joins gets no vote with known damage, so this is false while one joins.
     private static func dropsLastWholeCopy(_ target: [NodeID], _ group: ReassigningGroup) -> Bool {
         let voters = group.members.voters
         guard target.allSatisfy({ voters.contains($0) && group.needsRepair($0) }) else {

@@ -174,7 +174,7 @@ private let (n1, n2, n3, n4, n5) = (node(1), node(2), node(3), node(4), node(5))
 
     @Test func `a damaged learner gets no vote, and no whole copy goes for it`() throws {
         var one = try Case(own: n1, voters: [n1, n3], learners: [n2], target: [n1, n2])
-        one.view.needsRepair = { $0 == n2 }
+        one.view.asksForEntries = { $0 == n2 }
         #expect(one.step == .wait(.catchingUp(n2)))
     }
 
