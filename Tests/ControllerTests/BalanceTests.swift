@@ -162,7 +162,8 @@ import Testing
         #expect(try await ask(world, .planDecommission, 1).replicaCount == 5)
     }
 
-    @Test func `moves that cannot end do not hold up a decommissioning`() async throws {
+    /// Broker 4 has the only copies of as many partitions as may move at the same time.
+    private func startedWithOnlyCopies() async throws -> World {
         let world = try await started()
         let creation = TopicCreation(
             name: try name("alone"),
@@ -171,6 +172,11 @@ import Testing
         )
         _ = try await world.log.propose(.createTopic(creation))
         try await world.settle { world.metadata.startedReplicas(on: 4).count == 10 }
+        return world
+    }
+
+    @Test func `moves that cannot end do not hold up a decommissioning`() async throws {
+        let world = try await startedWithOnlyCopies()
         // The only copies are gone with the disk, so that nobody can fill their successors.
         try await world.lose(4)
         world.brokers.change(4) { ($0.isUp, $0.directory, $0.groups) = (true, directory(44), [:]) }
@@ -184,14 +190,7 @@ import Testing
     }
 
     @Test func `moves that wait at lost records do not hold up a decommissioning`() async throws {
-        let world = try await started()
-        let creation = TopicCreation(
-            name: try name("damaged"),
-            topicID: TopicID(UniqueID(high: 7, low: 7)),
-            assignments: Array(repeating: [4], count: ClusterController.copyMovesMax)
-        )
-        _ = try await world.log.propose(.createTopic(creation))
-        try await world.settle { world.metadata.startedReplicas(on: 4).count == 10 }
+        let world = try await startedWithOnlyCopies()
         let groups: [RaftGroupID] = world.metadata.startedReplicas(on: 4).map(\.group)
         for group in groups {
             let move = PartitionReassignment(group: group, brokers: [2])
