@@ -16,7 +16,7 @@ extension RaftManager {
             let state = SnapshotState(snapshot.data), let first = state.baseStart
         else { return false }
         let metadata = snapshot.metadata
-        // The core takes no notice of others, or needs no more than the number.
+        // The core ignores an old snapshot. Of one whose entry it has, it needs only the index.
         let isForCore =
             message.term >= replica.core.term && metadata.index > replica.core.commit
             && (try? replica.log.term(at: metadata.index)) != metadata.term

@@ -276,7 +276,7 @@ extension RaftManager {
         }
         guard let place = found else { return }
         if replica.repairs.entries[place].compacted[answer.from] == nil {
-            // Questions to others say nothing of what a new source will answer.
+            // A new source is asked at once, however often the others were asked in vain.
             if entries.allSatisfy({ $0.compacted[answer.from] == nil }) {
                 replica.repairs.snapshotRequests = SnapshotRequests()
             }

@@ -40,7 +40,7 @@ extension Replica {
         guard let entry, baseFetch?.snapshot == nil,
             repairs.snapshotRequests.add(at: manager.ticks, applied: applied)
         else { return }
-        // A leader can take none, but its time runs all the same: it must not stay for ever.
+        // A leader cannot take a snapshot. Its tries count anyway, so that it falls silent in time.
         let sources = others.filter { entry.compacted[$0] != nil }
         guard !leadership.isLeader, !sources.isEmpty else { return }
         // Followers are asked, too: if this log is the longest, none of them can be elected.
@@ -60,7 +60,7 @@ extension Replica {
     func firstStateWasRead() {
         guard !repairs.snapshotAskers.isEmpty, !isStopped, !isSuspect else { return }
         if let snapshot = try? log.snapshot() { answerAskers(with: snapshot) }
-        // They ask again.
+        // If the read has failed, they get no answer and ask again.
         repairs.snapshotAskers = []
     }
 
@@ -68,7 +68,7 @@ extension Replica {
         let hasBase = SnapshotState(snapshot.data)?.baseStart != nil
         for node in repairs.snapshotAskers
         where manager.sender?.takesCatchUp(to: node.owner) ?? false {
-            // One that the core has sent takes the place of the whole log there.
+            // The core has sent it a snapshot already, which replaces its whole log.
             if sentSnapshots.contains(where: { $0.node == node && !$0.isForRepair }) { continue }
             // The records before it must not be cleaned again while they are copied.
             if hasBase { sentSnapshot(to: node, isForRepair: true) }

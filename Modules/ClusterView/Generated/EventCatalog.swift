@@ -256,7 +256,8 @@ Check the disk and the memory of this machine: dmesg; smartctl -a; a disk that d
 should be replaced.
 -- aa26ed28a93a43278298accae942a5ad
 Subject: A damaged entry is whole again
-Another replica had it. Nothing needs to be done.
+Another replica had it, or had compacted it and has sent its state instead. Nothing needs to be
+done.
 -- 3cd0dd6a0be845dd8eda1a1c52b5bd5c
 Subject: What is kept beside an entry was damaged and is written again
 Nothing is lost and nothing needs to be done: it could be made again of what is whole here.
