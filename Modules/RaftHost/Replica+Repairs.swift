@@ -178,6 +178,19 @@ extension Replica {
         return nodes.filter { $0 != nodeID }
     }
 
+    /// Asks a new leader for a damaged entry at once, so that it knows of the damage.
+    ///
+    /// Its turn may come only after half a minute. By then it could have given this replica a vote,
+    /// and removed a whole one.
+    func askNewLeaderForRepair() {
+        let leader = leadership.leader
+        guard leader != .none, leader != nodeID, let damage = repairs.entries.first?.damage
+        else { return }
+        let question = RepairMessage.question(damage.index...damage.last, from: self, to: leader)
+        manager.sender?.send(id, question, chain: nil, on: .live)
+        manager.scheduleFlush()
+    }
+
     /// Whether this replica leads, and other voters than the given one make a majority.
     ///
     /// Followers count if they answer and are whole: a damaged one may fall silent, too.

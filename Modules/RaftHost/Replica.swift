@@ -453,6 +453,7 @@ extension Replica {
             if loss.0 == .quorum { LogLines.quorumLost(self, manager.logger) }
         }
         if now.leader != .none { ticksToCampaign = -1 }
+        if now.leader != before.leader || now.term != before.term { askNewLeaderForRepair() }
         if leadership.isConfirmed, !before.isConfirmed || before.term != now.term {
             LogLines.leads(self, manager.logger)
             notes.follows(nodeID)

@@ -139,6 +139,24 @@ import Testing
         #expect(cluster.run { cluster.leaders().first === others[1] })
     }
 
+    @Test func `a new leader hears at once that a replica is damaged`() throws {
+        let (cluster, leader) = try logs.started()
+        let others = cluster.hosts.prefix(3).filter { $0 !== leader }
+        cluster.loses = { RepairMessage.isOne($0) }
+        try damage([others[0]], cluster)
+        try cluster.start(others[0])
+        let damaged = try #require(cluster.replica(others[0]))
+        try #require(cluster.run { damaged.isDamaged && damaged.core.leader == leader.node })
+        for place in damaged.repairs.entries.indices {
+            damaged.repairs.entries[place].ticksLeft = .max
+        }
+        cluster.loses = { RepairMessage.isOne($0) && $0.type != .appendResponse }
+        leader.manager?.transferLeadership(of: 1001, to: others[1].node)
+        let successor = try #require(cluster.replica(others[1]))
+        try #require(cluster.run { successor.progress(of: damaged.nodeID)?.match ?? 0 > 0 })
+        #expect(others[1].manager?.asksForEntries(damaged.nodeID, successor) == true)
+    }
+
     @Test func `a replica that only declines to lead lacks no entries`() throws {
         let (cluster, host) = try logs.started()
         let (manager, leader) = (try #require(host.manager), try #require(cluster.replica(host)))
