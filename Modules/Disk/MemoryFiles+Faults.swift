@@ -84,6 +84,9 @@ extension MemoryFiles {
         }
     }
 
+    /// Drops the waiting failures that have this error number.
+    public func dropFailures(code: Int32) { change { $0.faults.removeAll { $0.code == code } } }
+
     /// Lets reads fail: the first `times` whose path contains `path`, after `skip` others.
     public func failRead(path: String = "", skip: Int = 0, times: Int = 1, code: Int32 = EIO) {
         let fault = Fault(operation: .read, path: path, code: code, skip: skip, times: times)

@@ -1,4 +1,5 @@
 import Disk
+import Glibc
 import Model
 import Raft
 import RaftHost
@@ -19,6 +20,8 @@ extension Simulation {
             hosts[place].isPaused = false
             hosts[place].slowness = 1
             hosts[place].files.setCapacity(nil)
+            // A lack of room ends no process, so hundreds of these failures may still wait.
+            hosts[place].files.dropFailures(code: ENOSPC)
             hosts[place].fallsInJob = false
             // What nobody has noticed yet must do no harm.
             if hosts[place].isDamaged, random.chance(0.5) { replaceDisk(place) }
