@@ -53,9 +53,12 @@ extension Simulation {
         guard let leader = leader(of: plan.group) else { return false }
         guard leader.configuration.votersOutgoing.isEmpty, leader.configuration.learners.isEmpty
         else { return false }
-        let applied = leader.members.map { hosts[Int($0.owner) - 1].replica(plan.group)?.applied }
-        // Producers go on, so that followers are a few entries behind.
-        return applied.allSatisfy { $0.map { $0 + 20 >= leader.applied } ?? false }
+        return leader.members.allSatisfy { node in
+            guard let replica = hosts[Int(node.owner) - 1].replica(plan.group) else { return false }
+            // Producers go on, so that followers are a few entries behind.
+            return replica.applied + 20 >= leader.applied
+                && replica.configuration == leader.configuration
+        }
     }
 
     private var unrest: String {
