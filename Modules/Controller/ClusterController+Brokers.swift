@@ -124,24 +124,21 @@ extension ClusterController {
         let partitions = metadata.partitions(on: id).filter { partition in
             partition.info.replicas(on: id).contains { copies.contains($0.directoryID) }
         }
-        let replaced = partitions.flatMap { partition in
-            let others = partition.info.desired.filter { $0.broker != id }
-            let living = others.count { metadata.broker($0.broker)?.isOnline == true }
-            let hasQuorum = living > partition.info.desired.count / 2
-            // A replica that has never started has lost nothing.
-            let own = partition.info.desired.filter {
-                $0.broker == id && copies.contains($0.directoryID) && $0.isStarted && hasQuorum
+        var replaced: [ReplicaReference] = []
+        for info in partitions.map(\.info) {
+            // The replica leaves its group before its successor starts, so the other voters must be
+            // a majority. A broker that has come back with an empty disk is no voter.
+            guard info.canHaveLeader(isLive: { $0.broker != id && metadata.isAt($0) }) else {
+                // The group may continue in lower terms than the reported one. The leader of one
+                // that goes on without this broker is kept: it would not report itself again.
+                leaderState?.leaders.forget(info.group)
+                continue
             }
-            return own.map { ReplicaReference(group: partition.info.group, node: $0.node) }
-        }
-        // These groups may continue in lower terms than the reported ones. The leader of one that
-        // goes on without this broker is kept: it would not report itself again.
-        let dependent = partitions.filter { partition in
-            !partition.info.canHaveLeader(isLive: { $0.broker != id && metadata.isAt($0) })
-        }
-        let groups = Set(dependent.map(\.info.group))
-        for group in groups.subtracting(replaced.map(\.group)) {
-            leaderState?.leaders.forget(group)
+            // A replica that has never started has lost nothing.
+            for own in info.desired
+            where own.broker == id && copies.contains(own.directoryID) && own.isStarted {
+                replaced.append(ReplicaReference(group: info.group, node: own.node))
+            }
         }
         LogLines.olderCopyAccepted(id, replaced: replaced.count, logger)
         for first in stride(from: 0, to: replaced.count, by: Self.replacementsMax) {

@@ -208,4 +208,39 @@ import Testing
         await #expect(throws: Refusal.self) { try await register(1, world, session: 4, found: 99) }
         try await register(1, world, session: 4, found: 4, acceptance: 2)
     }
+
+    /// Three brokers, each of which runs a replica of the one partition of "orders".
+    private func worldWithOrders() async throws -> World {
+        let world = try await newWorld()
+        for id: Int32 in 1...3 { try await register(id, world, session: 1, found: 5) }
+        _ = try await world.createTopic("orders", partitions: 1)
+        try await world.settle {
+            let metadata = world.log.store.metadata
+            return metadata.brokers.allSatisfy { metadata.startedReplicas(on: $0.id).count == 1 }
+        }
+        return world
+    }
+
+    private func replacedNodes(_ world: World) -> [NodeID] {
+        world.log.commands.flatMap { command -> [NodeID] in
+            guard case .replaceReplicas(let lost) = command else { return [] }
+            return lost.map(\.node)
+        }
+    }
+
+    @Test func `an accepted copy keeps its vote while another broker has an empty disk`()
+        async throws
+    {
+        let world = try await worldWithOrders()
+        try await world.lose(2)
+        world.brokers.change(2) { broker in
+            broker.isUp = true
+            broker.directory = directory(77)
+            broker.groups = [:]
+        }
+        try await register(2, world, session: 2, found: 1)
+        try await world.settle { !replacedNodes(world).isEmpty }
+        try await register(3, world, session: 2, found: 3, acceptance: 1) { $0.isAccepted = true }
+        #expect(replacedNodes(world) == [NodeID(owner: 2, incarnation: 1)])
+    }
 }
