@@ -112,10 +112,13 @@ struct ReconcilePlan: Equatable {
                     continue
                 }
                 // A partition that an accepted older copy does not know, and that has no other
-                // replica, starts empty.
+                // replica, starts empty. Others fill it as soon as they can: they may have been
+                // away when the copy was accepted.
                 let isForgotten = acceptedCopies[replica.directoryID] == broker.session
                 if isForgotten, info.replicas.count == 1, !replica.joins {
                     starts.append(start(replica, topic, info, metadata, broker))
+                } else if isForgotten, othersCanFill(replica, info, metadata, reports) {
+                    lost.append(reference)
                 } else {
                     missing.append(reference)
                 }
@@ -124,6 +127,21 @@ struct ReconcilePlan: Equatable {
             } else if !isBlocked(replica, info, metadata) {
                 starts.append(start(replica, topic, info, metadata, broker))
             }
+        }
+    }
+
+    /// Whether a majority of the voters runs on other brokers than that of a replica.
+    private func othersCanFill(
+        _ replica: ReplicaInfo,
+        _ info: PartitionInfo,
+        _ metadata: ClusterMetadata,
+        _ reports: [BrokerID: HostedReport]
+    ) -> Bool {
+        leaders.canHaveLeader(info) { other in
+            guard other.broker != replica.broker, metadata.isAt(other) else { return false }
+            // A broker that runs what it should sends no list.
+            guard let report = reports[other.broker] else { return true }
+            return report.hosted.holds(ReplicaReference(group: info.group, node: other.node))
         }
     }
 

@@ -243,4 +243,21 @@ import Testing
         try await register(3, world, session: 2, found: 3, acceptance: 1) { $0.isAccepted = true }
         #expect(replacedNodes(world) == [NodeID(owner: 2, incarnation: 1)])
     }
+
+    @Test func `a replica that an accepted copy lacks is replaced when the others are back`()
+        async throws
+    {
+        let world = try await worldWithOrders()
+        try await world.lose(2)
+        // The copy is older than the topic.
+        world.brokers.change(3) { $0.groups = [:] }
+        try await register(3, world, session: 2, found: 3, acceptance: 1) { $0.isAccepted = true }
+        try await world.settle {
+            world.capture.texts.contains { $0.contains("does not run its replica") }
+        }
+        #expect(replacedNodes(world).isEmpty)
+        world.brokers.change(2) { $0.isUp = true }
+        try await world.settle { !replacedNodes(world).isEmpty }
+        #expect(replacedNodes(world) == [NodeID(owner: 3, incarnation: 1)])
+    }
 }
