@@ -211,8 +211,12 @@ struct ReconcilePlan: Equatable {
         _ broker: BrokerInfo
     ) -> ReplicaOrder<StartPartitionRaftGroupRequest> {
         // All first members must get the same list: only each other, without replicas that join
-        // later.
-        let replicas = replica.joins ? info.replicas : info.replicas.filter { !$0.joins }
+        // later. A broker takes its newest member for the one to start, so none may be newer than
+        // this replica: a successor may lie in a data directory that is gone again.
+        let replicas = info.replicas.filter { member in
+            let isNewer = member.broker == replica.broker && member.node > replica.node
+            return !isNewer && (replica.joins || !member.joins)
+        }
         let members = replicas.map { member in
             (node: member.node, address: metadata.broker(member.broker)?.peerAddress ?? "")
         }

@@ -227,4 +227,37 @@ import Testing
         #expect(world.metadata.broker(2)?.directories == [directory(2), second])
         try await world.heartbeat(2)
     }
+
+    @Test func `a copy that was to join starts as itself when its directory is back`()
+        async throws
+    {
+        let world = await World()
+        try await world.registerAll()
+        let creation = TopicCreation(
+            name: try name("orders"),
+            topicID: TopicID(UniqueID(high: 1, low: 1)),
+            assignments: [[1]],
+            configs: TopicConfigs([])
+        )
+        _ = try await world.log.propose(.createTopic(creation))
+        try await world.lose(2)
+        let move = PartitionReassignment(group: 1001, brokers: [1, 2])
+        _ = try await world.log.propose(.reassignPartition(move))
+        // The broker starts without its disk, and then with it. The group reports nothing.
+        let starts: [(session: UInt64, disk: DirectoryID, node: NodeID)] = [
+            (2, directory(77), NodeID(owner: 2, incarnation: 3)),
+            (3, directory(2), NodeID(owner: 2, incarnation: 2)),
+        ]
+        for start in starts {
+            world.brokers.change(2) { broker in
+                broker.isUp = true
+                broker.directory = start.disk
+                broker.groups = [:]
+            }
+            try await world.register(2, session: start.session)
+            try await world.settle { world.brokers[2].groups[1001] != nil }
+            #expect(world.brokers[2].groups[1001] == start.node)
+            try await world.lose(2)
+        }
+    }
 }
