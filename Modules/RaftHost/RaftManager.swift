@@ -289,7 +289,7 @@ extension RaftManager {
             for place in ready.messages.indices {
                 switch ready.messages[place].to {
                 case .localAppendThread: break
-                case .localApplyThread: replica.apply(ready.messages[place])
+                case .localApplyThread: guard replica.apply(ready.messages[place]) else { return }
                 default: send(ready.messages[place], of: replica)
                 }
             }

@@ -344,14 +344,22 @@ extension Replica {
     }
 
     /// Applies committed entries and answers who waited for them.
-    func apply(_ message: Message) {
+    ///
+    /// - Returns: false if an entry does not fit the log before it; then the replica is silent.
+    func apply(_ message: Message) -> Bool {
+        var fits = true
         message.entries.visit { entry in
+            guard fits else { return }
             precondition(
                 entry.index == applied + 1,
                 "group \(id): entry \(entry.index) applied after \(applied)"
             )
             guard let row = log.row(applying: entry) else {
-                preconditionFailure("group \(id): no row for the committed entry \(entry.index)")
+                // The snapshot that was taken for damaged entries has named a wrong offset.
+                fits = false
+                let reason = "entry \(entry.index) does not follow the state before it"
+                LogLines.damaged(self, reason, manager.logger)
+                return fallSilent()
             }
             // A state machine that lags may have to take changes whose members are known already.
             if entry.type != .normal, entry.index > log.confIndex { applyConfChange(entry) }
@@ -365,11 +373,13 @@ extension Replica {
             applied = entry.index
             unsaved.add(row)
         }
+        guard fits else { return false }
         highWatermark = log.offset(after: applied)
         saveStateIfDue()
         log.releaseTail(upTo: applied)
         step(message.applyResponse)
         answerBarriers()
+        return true
     }
 
     /// Steps a message of this replica's own or of a peer.

@@ -79,6 +79,36 @@ import Testing
         #expect(try logs.clean(cluster, leader) != nil)
     }
 
+    /// Loses all snapshots from now on, and gives the first one that was meant for a host.
+    private func catchSnapshot(for host: HostCluster.Host, _ cluster: HostCluster) throws -> Message
+    {
+        var caught: Message?
+        cluster.loses = { message in
+            if message.type == .snapshot, message.to == host.node { caught = message }
+            return message.type == .snapshot
+        }
+        _ = cluster.run(ticks: 300) { caught != nil }
+        return try #require(caught)
+    }
+
+    @Test func `a snapshot with a wrong offset silences the replica, and ends no process`() throws {
+        let (cluster, _, damaged) = try stuck()
+        let replica = try #require(cluster.replica(damaged[0]))
+        var message = try catchSnapshot(for: damaged[0], cluster)
+        let data = try #require(message.snapshot?.data)
+        let right = try #require(SnapshotState(data))
+        let wrong = SnapshotState(
+            chain: right.chain,
+            nextOffset: Offset(right.nextOffset.rawValue + 1),
+            confIndex: right.confIndex,
+            baseStart: right.baseStart,
+            state: right.state
+        )
+        message.snapshot?.data = wrong.payload
+        replica.manager.receive([ReceivedMessage(group: 1001, message: message, chain: nil)])
+        #expect(cluster.run { replica.isSuspect })
+    }
+
     @Test func `a loss of power before the snapshot is durable loses no entry`() throws {
         let (cluster, _, damaged) = try stuck()
         let host = damaged[0]
