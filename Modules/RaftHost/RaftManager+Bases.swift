@@ -27,6 +27,8 @@ extension RaftManager {
             fetch.snapshot = message
             return true
         }
+        // Another replica that was asked may answer late. What has come so far must not be dropped.
+        if RepairMessage.isOne(message), replica.baseFetch?.snapshot != nil { return true }
         let fetch = BaseFetch(message, from: message.from)
         fetch.next = first
         replica.baseFetch = fetch
@@ -317,7 +319,7 @@ extension RaftManager {
                     var answer = BaseMessage.answer(bytes, to: question, from: replica)
                     answer.commit = LogIndex(UInt64(copied.learntEnd.rawValue))
                     manager.sender?.send(replica.id, answer, chain: copied.mark, on: .catchUp)
-                    replica.sentPiece(bytes: bytes.count, for: question)
+                    replica.sentPiece(copied, for: question)
                     manager.metrics.catchUpBytes.add(bytes.count)
                     manager.scheduleFlush()
                 case .failure(let error):
@@ -375,10 +377,14 @@ extension Replica {
     }
 
     /// Notes that a piece goes out to a replica whose snapshot waits for it.
-    fileprivate func sentPiece(bytes: Int, for question: Message) {
+    fileprivate func sentPiece(_ copied: CopiedBatches, for question: Message) {
         guard let place = placeOfSnapshot(for: question) else { return }
-        let piece = SentPiece(start: question.index, bytes: bytes, at: manager.ticks)
+        let piece = SentPiece(start: question.index, bytes: copied.bytes.count, at: manager.ticks)
         sentSnapshots[place].piece = piece
+        let end = Offset(Int64(clamping: question.rejectHint.rawValue))
+        if sentSnapshots[place].isForRepair, copied.isLast(before: end) {
+            sentSnapshots[place].holdsPlace = false
+        }
     }
 
     /// Whether the answer to the same question may still arrive.

@@ -28,6 +28,7 @@ extension RaftManager {
             repair(replica)
             tickBase(of: replica)
             replica.ageSnapshots()
+            if replica.keepsAskersWaiting { replica.fetchFirstState() }
             replica.leaveJoint()
             leaveSlowDisk(replica)
             tickFailedRead(of: replica)

@@ -56,6 +56,9 @@ extension Replica {
         manager.markDirty(self)
     }
 
+    /// Whether replicas have asked for the snapshot, and its state has not had its turn to be read.
+    var keepsAskersWaiting: Bool { log.wantsFirstState && !repairs.snapshotAskers.isEmpty }
+
     /// Answers those who wait for the state at the log's beginning, now that its read has ended.
     func firstStateWasRead() {
         guard !repairs.snapshotAskers.isEmpty, !isStopped, !isSuspect else { return }

@@ -16,6 +16,11 @@ extension Replica {
         var piece: SentPiece?
         /// Whether the receiver's disk has been full since it last asked for a piece.
         var metFullDisk = false
+        /// Whether it counts for the limit of snapshots that are sent at a time.
+        ///
+        /// Nobody says that one for a repair has arrived. So it counts only until its last piece
+        /// has gone out, or until its receiver asks for no more.
+        var holdsPlace = true
     }
 
     /// A receiver that has asked for no piece for so long has given up: 3 s.
@@ -92,7 +97,13 @@ extension Replica {
     /// Lets a tick go by, and gives up snapshots of which nothing was heard for too long.
     func ageSnapshots() {
         guard !sentSnapshots.isEmpty else { return }
-        for place in sentSnapshots.indices { sentSnapshots[place].ticksLeft -= 1 }
+        for place in sentSnapshots.indices {
+            sentSnapshots[place].ticksLeft -= 1
+            let silence = manager.options.snapshotTicksMax - sentSnapshots[place].ticksLeft
+            if sentSnapshots[place].isForRepair, silence == Self.silenceTicks {
+                sentSnapshots[place].holdsPlace = false
+            }
+        }
         for sent in sentSnapshots where sent.ticksLeft <= 0 && !sent.isForRepair {
             LogLines.snapshotLost(self, to: sent.node, manager.logger)
             node.reportSnapshot(sent.node, failed: true)

@@ -80,9 +80,11 @@ public final class Replica {
     var nextSnapshotTick: UInt64 = 0
     var sentSnapshots: [SentSnapshot] = [] {
         didSet {
-            manager.snapshotsUnderWay += sentSnapshots.count - oldValue.count
-            for sent in oldValue { manager.snapshotsByOwner[sent.node.owner, default: 0] -= 1 }
-            for sent in sentSnapshots { manager.snapshotsByOwner[sent.node.owner, default: 0] += 1 }
+            let before = oldValue.filter { $0.holdsPlace }
+            let now = sentSnapshots.filter { $0.holdsPlace }
+            manager.snapshotsUnderWay += now.count - before.count
+            for sent in before { manager.snapshotsByOwner[sent.node.owner, default: 0] -= 1 }
+            for sent in now { manager.snapshotsByOwner[sent.node.owner, default: 0] += 1 }
             // A receiver without room stops asking for records, and is sent one snapshot after the
             // other. So the log may be cleaned in the last third of the time that it has.
             let lastTicks = manager.options.snapshotTicksMax / 3
@@ -197,7 +199,7 @@ public final class Replica {
             && copying.isEmpty && sentSnapshots.isEmpty && !isDamaged && !isBaseDamaged
             && baseFetch == nil && configuration.votersOutgoing.isEmpty && rowOfDueState == nil
             && (core.commit <= durable || !leadership.isLeader) && failedRead == nil
-            && !awaitsVotes
+            && !awaitsVotes && !keepsAskersWaiting
     }
 
     /// The data directory that holds the log.

@@ -129,6 +129,17 @@ public struct CopiedBatches: Sendable {
     public let mark: UInt64
     /// Up to where only the latest record of each key is left.
     public let learntEnd: Offset
+
+    /// Whether no further batches have to be asked for, up to an offset.
+    public func isLast(before end: Offset) -> Bool {
+        var left = bytes[...]
+        while let header = RecordBatchHeader(Array(left.prefix(RecordBatchHeader.size))) {
+            guard header.batchSize >= RecordBatchHeader.size else { return false }
+            if header.lastOffset.rawValue >= end.rawValue - 1 { return true }
+            left = left.dropFirst(header.batchSize)
+        }
+        return bytes.isEmpty
+    }
 }
 
 extension LogDirectory {

@@ -109,6 +109,35 @@ import Testing
         #expect(cluster.run { replica.isSuspect })
     }
 
+    @Test func `a snapshot leaves its place to other groups when its last piece is sent`() throws {
+        let (cluster, leader, damaged) = try stuck()
+        #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
+        #expect(leader.manager?.snapshotsUnderWay == 0)
+    }
+
+    @Test func `who has asked while all places were taken need not ask again`() throws {
+        let (cluster, leader, damaged) = try stuck()
+        let source = try #require(cluster.replica(leader))
+        let (manager, places) = (source.manager, RaftHostOptions().snapshotsMax)
+        manager.snapshotsUnderWay += places
+        for host in damaged { manager.snapshotsByOwner[host.owner] = 1 }
+        try #require(cluster.run(ticks: 300) { source.repairs.snapshotAskers.count == 2 })
+        cluster.loses = { RepairMessage.isOne($0) && $0.type == .appendResponse }
+        manager.snapshotsUnderWay -= places
+        #expect(cluster.run { areWhole(damaged, cluster) })
+    }
+
+    @Test func `a late snapshot of another replica does not end the copy under way`() throws {
+        let (cluster, leader, damaged) = try stuck()
+        let replica = try #require(cluster.replica(damaged[0]))
+        var message = try catchSnapshot(for: damaged[0], cluster)
+        for source in [leader, damaged[1]] {
+            message.from = source.node
+            replica.manager.receive([ReceivedMessage(group: 1001, message: message, chain: nil)])
+        }
+        #expect(replica.baseFetch?.source == leader.node)
+    }
+
     @Test func `a loss of power before the snapshot is durable loses no entry`() throws {
         let (cluster, _, damaged) = try stuck()
         let host = damaged[0]
