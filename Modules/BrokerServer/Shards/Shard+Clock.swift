@@ -82,9 +82,12 @@ extension Shard {
     private var uptime: Int64 { Int64(NIODeadline.now().uptimeNanoseconds / 1_000_000) }
     private var clusterClock: ClusterClock { shared.limits.clusterClock }
 
+    /// Whether settings may have changed while this broker was away: nothing is given up by them.
+    var doubtsSettings: Bool { !hasCaughtUp && shared.limits.mayHaveOldSettings }
+
     /// The time by which records grow old, in Unix milliseconds; nil while nothing does.
     var retentionTime: Int64? {
-        guard hasCaughtUp || !shared.limits.mayHaveOldSettings else { return nil }
+        guard !doubtsSettings else { return nil }
         let own = min(unixMilliseconds, clusterTime)
         return shared.limits.controllersClock.earlier(unix: own, uptime: uptime)
     }

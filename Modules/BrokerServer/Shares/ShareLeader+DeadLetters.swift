@@ -183,7 +183,12 @@ extension ShareLeader {
             \.isDead
         )
         guard let target = rules(of: group).deadLetterTopic else {
-            finish(runs, of: group, as: .dropped)
+            // The leader that gave them up knew a dead letter topic, perhaps from newer settings.
+            if service.shard?.doubtsSettings == true {
+                postpone(group, "the controllers have not confirmed the topic's settings")
+            } else {
+                finish(runs, of: group, as: .dropped)
+            }
             return false
         }
         if let reason = obstacle(toLettersFor: target) {

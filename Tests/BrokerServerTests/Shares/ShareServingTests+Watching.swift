@@ -42,6 +42,27 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `dead letters that wait are not dropped by old settings`() async throws {
+        let (broker, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
+        func count(_ event: String) async throws -> Int {
+            try await broker.reference.run {
+                Int($0.metrics.registry.value(.shareRecords, ["event": event]) ?? 0)
+            }
+        }
+        try await produce(client, testBatch(["a"]))
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch() == ["ax1"])
+        #expect(try await member.say(.init(0, .reject)) == KafkaError.none)
+        try await broker.reference.run { $0.shard.shared.limits.mayHaveOldSettings = true }
+        try await configure(broker, [:])
+        let tries = try await count("dead_letter_failed")
+        try await eventually { try await count("dead_letter_failed") > tries }
+        #expect(try await count("dropped") == 0)
+        try await broker.reference.run { $0.metadataWasCurrent(at: .now()) }
+        try await eventually { try await count("dropped") == 1 }
+        try await broker.stop()
+    }
+
     @Test func `dead letters that wait are counted each time, and logged once`() async throws {
         let (broker, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
         try await produce(client, testBatch(["a"]))
