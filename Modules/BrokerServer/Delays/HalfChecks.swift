@@ -153,7 +153,9 @@ final class HalfChecks {
         case .rollback: (outcome, cause) = (.rollback, "its check-back has said so")
         case .unknown(let reason):
             let configs = leader.configs
-            guard one.attempts >= configs.halfCheckMax else { return waitAgain(one) }
+            guard one.attempts >= configs.halfCheckMax,
+                !leader.partition.produces.shard.doubtsSettings
+            else { return waitAgain(one) }
             outcome = configs.halfOutcome
             cause = "\(one.attempts) checks have not decided it; at the last one \(reason)"
         }

@@ -2,11 +2,45 @@ import InterBrokerProtocol
 import KafkaProtocol
 import Metadata
 import Model
+import NIOCore
 import Testing
 
 @testable import BrokerServer
 
 @Suite(.timeLimit(.minutes(2))) struct LateDecisionTests {
+    @Test func `settings that may be old decide no half message`() async throws {
+        let (attempts, asked) = AsyncStream<Int>.makeStream()
+        let broker = try await TestBroker.start(change: {
+            $0.delays.checks["shop"] = { question, answer in
+                asked.yield(question.attempt)
+                answer(.unknown("not yet"))
+            }
+        })
+        let configs = [
+            "martlet.delay.enable": "true", "martlet.half.check": "shop",
+            "martlet.half.check.ms": "100", "martlet.half.check.max": "1",
+            "martlet.half.outcome": "rollback",
+        ]
+        let topic = NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
+        try await broker.reference.run { $0.topicCreator.create(topic) }
+        await broker.waitForLeaders(of: "t")
+        try await broker.reference.run { $0.shard.shared.limits.mayHaveOldSettings = true }
+        let client = try await broker.client()
+        let batch = try SampleRecord.batch([SampleRecord("", ["martlet-prepare": "a"])])
+        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+
+        var found: [Int] = []
+        for await attempt in attempts.prefix(3) { found.append(attempt) }
+        #expect(found == [1, 2, 3])
+        try await broker.reference.run { $0.metadataWasCurrent(at: .now()) }
+        try await eventually {
+            try await broker.reference.run {
+                $0.shard.table.partition("t", 0)?.delays?.held.isEmpty == true
+            }
+        }
+        try await broker.stop()
+    }
+
     @Test func `a decision does not count what an uncommitted one decides`() async throws {
         let broker = try await TestBroker.start()
         let configs = ["martlet.delay.enable": "true"]
