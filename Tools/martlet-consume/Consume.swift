@@ -33,7 +33,7 @@ struct Consume: ToolCommand {
             --exit ends when the group has no records left. A new group begins at the end, unless \
             `martlet group config GROUP share.auto.offset.reset=earliest` was run before. \
             Records of aborted transactions are printed, too, unless the group has \
-            share.isolation.level=read_committed.
+            share.isolation.level=read_committed; then --exit waits for open transactions.
             """
     )
 
