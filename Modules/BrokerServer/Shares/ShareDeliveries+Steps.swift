@@ -89,7 +89,9 @@ struct ShareStep: Equatable, Sendable {
             let until = pause > 0 ? now.unix + pause : 0
             return add(run.with(.waiting(until: until, after: failure)), as: event)
         }
-        guard rules.deadLetterTopic == nil else { return add(run.with(.dead(failure)), as: event) }
+        guard rules.deadLetterTopic == nil, !rules.mayBeOld else {
+            return add(run.with(.dead(failure)), as: event)
+        }
         add(run.with(.done), as: event)
         counts[.dropped, default: 0] += run.count
     }

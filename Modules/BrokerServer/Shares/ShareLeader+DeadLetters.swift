@@ -183,8 +183,8 @@ extension ShareLeader {
             \.isDead
         )
         guard let target = rules(of: group).deadLetterTopic else {
-            // The leader that gave them up knew a dead letter topic, perhaps from newer settings.
-            if service.shard?.doubtsSettings == true {
+            // Newer settings may name a dead letter topic.
+            if rules(of: group).mayBeOld {
                 postpone(group, "the controllers have not confirmed the topic's settings")
             } else {
                 finish(runs, of: group, as: .dropped)

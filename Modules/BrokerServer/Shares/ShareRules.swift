@@ -16,6 +16,8 @@ struct ShareRules: Sendable {
     var backoff: RetryBackoff
     /// Where records go that are given up; nil if they are only skipped.
     var deadLetterTopic: String?
+    /// Whether such a topic may have been set while this broker was away.
+    var mayBeOld = false
 
     /// With so many records that are not done, a group gets no new ones of the partition.
     ///

@@ -71,7 +71,9 @@ final class ShareService {
     func rules(of group: String, in topic: String?) -> ShareRules {
         guard let metadata = shard?.shared.metadata else { return ShareRules(GroupSettings()) }
         let configs = topic.flatMap { metadata.configs(ofTopic: $0) }
-        return ShareRules(metadata.groupSettings(of: group), topic: configs)
+        var rules = ShareRules(metadata.groupSettings(of: group), topic: configs)
+        rules.mayBeOld = shard?.doubtsSettings == true
+        return rules
     }
 
     /// Does the regular work; called ten times a second.

@@ -63,6 +63,24 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a record that is rejected under old settings still gets its letter`() async throws {
+        let (broker, client) = try await start()
+        try await broker.createTopic("dead", partitions: 1)
+        try await produce(client, testBatch(["a"]))
+        try await broker.reference.run { $0.shard.shared.limits.mayHaveOldSettings = true }
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch() == ["ax1"])
+        #expect(try await member.say(.init(0, .reject)) == KafkaError.none)
+        try await configure(broker, ["martlet.dead.letter.topic": "dead"])
+        try await broker.reference.run { $0.metadataWasCurrent(at: .now()) }
+        try await eventually {
+            try await broker.reference.run {
+                Int($0.metrics.registry.value(.shareRecords, ["event": "dead_letter"]) ?? 0)
+            } == 1
+        }
+        try await broker.stop()
+    }
+
     @Test func `dead letters that wait are counted each time, and logged once`() async throws {
         let (broker, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
         try await produce(client, testBatch(["a"]))
