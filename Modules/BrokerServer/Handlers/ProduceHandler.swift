@@ -179,6 +179,11 @@ private struct PartitionProduce {
         for partition: Partition
     ) {
         var batch = RecordInspector.Batch(records, header, partition.recordRules)
+        if batch.rules.delays == nil, broker.shard.doubtsSettings, hearsRefusals {
+            // Delays may have been enabled while this broker was away: no message may come early.
+            batch.rules.delays = DelayRules(knowsSettings: false)
+            batch.rules.checksRecords = true
+        }
         if batch.rules.delays != nil || batch.rules.limitsTimes {
             // The time is read second: one from before the end of the wait may be wrong.
             batch.rules.delays?.knowsTime = !(hearsRefusals && broker.shard.awaitsClusterTime)

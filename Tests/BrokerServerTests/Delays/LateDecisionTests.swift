@@ -41,6 +41,21 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `settings that may be old deliver no half message at once`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t", partitions: 1)
+        try await broker.reference.run { $0.shard.shared.limits.mayHaveOldSettings = true }
+        let client = try await broker.client()
+        let half = try SampleRecord.batch([SampleRecord("", ["martlet-prepare": "a"])])
+        let plain = try SampleRecord.batch([SampleRecord("", ["other": "a"])])
+        let again = KafkaError.notLeaderOrFollower.rawValue
+        #expect(try await ServingTests.produce(client, "t", half).errorCode == again)
+        #expect(try await ServingTests.produce(client, "t", plain).errorCode == 0)
+        try await broker.reference.run { $0.metadataWasCurrent(at: .now()) }
+        #expect(try await ServingTests.produce(client, "t", half).errorCode == 0)
+        try await broker.stop()
+    }
+
     @Test func `a decision does not count what an uncommitted one decides`() async throws {
         let broker = try await TestBroker.start()
         let configs = ["martlet.delay.enable": "true"]
