@@ -134,6 +134,9 @@ extension ClusterController {
                 leaderState?.leaders.forget(info.group)
                 continue
             }
+            // New replicas get their votes together. While one of them is away, the successor would
+            // get none, and the group would have to do with a voter less.
+            if info.adding.contains(where: { $0.broker != id && !metadata.isAt($0) }) { continue }
             // A replica that has never started has lost nothing.
             for own in info.desired
             where own.broker == id && copies.contains(own.directoryID) && own.isStarted {

@@ -244,6 +244,17 @@ import Testing
         #expect(replacedNodes(world) == [NodeID(owner: 2, incarnation: 1)])
     }
 
+    @Test func `an accepted copy keeps its vote while a move waits for a broker`() async throws {
+        let world = try await worldWithOrders()
+        try await register(4, world, session: 1, found: 5)
+        try await world.lose(4)
+        _ = try await world.reassign("orders", to: [1, 2, 4])
+        let moving = try world.partition("orders")
+        try #require(moving.adding.map(\.broker) == [4])
+        try await register(1, world, session: 2, found: 3, acceptance: 1) { $0.isAccepted = true }
+        #expect(replacedNodes(world).isEmpty)
+    }
+
     @Test func `a replica that an accepted copy lacks is replaced when the others are back`()
         async throws
     {
