@@ -54,6 +54,30 @@ extension ClusterController {
         leaderState?.missing = Set(missing)
     }
 
+    /// Names the brokers that do not run a new copy for which a move waits.
+    ///
+    /// Nothing else shows that: the partition still has all of its former copies.
+    var moveTroubles: [TroubleReport] {
+        let metadata = store.metadata
+        var names: [BrokerID: [String]] = [:]
+        for replica in (leaderState?.missing ?? []).sorted() {
+            guard let partition = metadata.partition(replica.group),
+                partition.info.adding.contains(where: { $0.node == replica.node })
+            else { continue }
+            let name = "\(partition.topic)/\(partition.info.partition)"
+            names[replica.node.broker, default: []].append(name)
+        }
+        return names.sorted { $0.key < $1.key }.map { broker, names in
+            let more = names.count > 1 ? " and \(names.count - 1) more" : ""
+            return TroubleReport(
+                what: "a move waits: broker \(broker) does not run its new copy of "
+                    + "\(names[0])\(more)",
+                advice: "Restart that broker. If that does not help, move each such copy away and "
+                    + "back with martlet cluster reassign. The controllers' journal names them."
+            )
+        }
+    }
+
     /// Commits replicas that run already; the answer to an earlier leader's order was lost.
     private func record(_ running: [ReplicaReference]) {
         guard let epoch = leaderState?.epoch, !running.isEmpty else { return }

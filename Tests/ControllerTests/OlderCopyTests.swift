@@ -255,6 +255,25 @@ import Testing
         #expect(replacedNodes(world).isEmpty)
     }
 
+    @Test func `a move whose new copy has vanished is a trouble until it is cancelled`()
+        async throws
+    {
+        let world = try await worldWithOrders()
+        try await register(4, world, session: 1, found: 5)
+        _ = try await world.reassign("orders", to: [1, 2, 4])
+        try await world.settle { world.metadata.startedReplicas(on: 4).count == 1 }
+        #expect(await world.controller.moveTroubles.isEmpty)
+        world.brokers.change(4) { $0.groups = [:] }
+        try await world.settle {
+            try await world.heartbeat(4, withGroups: true)
+            return await !world.controller.moveTroubles.isEmpty
+        }
+        let told = await world.controller.moveTroubles.map(\.what)
+        #expect(told == ["a move waits: broker 4 does not run its new copy of orders/0"])
+        _ = try await world.reassign("orders", to: nil)
+        #expect(await world.controller.moveTroubles.isEmpty)
+    }
+
     @Test func `a replica that an accepted copy lacks is replaced when the others are back`()
         async throws
     {
