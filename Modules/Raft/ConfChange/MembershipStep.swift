@@ -117,7 +117,7 @@ extension MembershipStep {
     /// 2. Learners that are to leave are removed.
     /// 3. Voters that stand in the way of their successors are removed. Silent ones go first: the
     ///    others may be needed for a majority until then, and stay until a majority of the rest
-    ///    has caught up. The last voter gets a second one first.
+    ///    has caught up. If the rest has no majority, a new replica gets its vote first.
     /// 4. Each replica that is to join is added as a learner, and gets the entries.
     /// 5. When those of an exchange have caught up, one change gives them their votes and removes
     ///    the voters that are to leave.
@@ -138,8 +138,11 @@ extension MembershipStep {
         let inTheWay = members.voters.filter { target.removedFirst.contains($0) }
         if let voter = inTheWay.first(where: { !group.isActive($0) }) ?? inTheWay.first {
             let rest = members.voters.filter { $0 != voter }
-            guard !rest.isEmpty else { return addSecondVoter(target, group) }
-            guard group.isMajorityActive(of: rest) else { return .wait(.noMajority) }
+            guard group.isMajorityActive(of: rest) else {
+                // Nothing can change without a majority of the present voters.
+                let mayChange = group.isMajorityActive(of: members.voters)
+                return mayChange ? addAnotherVoter(target, group) : .wait(.noMajority)
+            }
             // One that has only answered a heartbeat may yet find that its log is of no use.
             let behind = rest.filter { !group.hasCaughtUp($0) }
             if group.isActive(voter), behind.count * 2 >= rest.count {
@@ -156,8 +159,8 @@ extension MembershipStep {
         return exchange(target, group)
     }
 
-    /// Gives the only voter, which is in the way of its successor, somebody to hand over to.
-    private static func addSecondVoter(
+    /// Gives a new replica its vote early, so that a needed voter can make way for its successor.
+    private static func addAnotherVoter(
         _ target: MembershipTarget,
         _ group: MembershipView
     ) -> MembershipStep {

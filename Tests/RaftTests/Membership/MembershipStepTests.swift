@@ -85,6 +85,22 @@ import Testing
         #expect(next(target, group([1, 2, 3], behind: [3])) == .wait(.catchingUp(3)))
     }
 
+    @Test func `a voter in the way that is needed goes when a lost one has a successor`() {
+        let target = MembershipTarget(
+            voters: [1, 4, 5],
+            exchanges: [.init(joining: [4, 5], leaving: [2, 3])],
+            notStarted: [4],
+            removedFirst: [2]
+        )
+        let first = next(target, group([1, 2, 3], silent: [3]))
+        #expect(first == .change([.init(.addLearnerNode, 5)]))
+        let filling = group([1, 2, 3], learners: [5], silent: [3], behind: [5])
+        #expect(next(target, filling) == .wait(.catchingUp(5)))
+        let filled = group([1, 2, 3], learners: [5], silent: [3])
+        #expect(next(target, filled) == .change([.init(.addNode, 5)]))
+        #expect(next(target, group([1, 2, 3, 5], silent: [3])) == .change([.init(.removeNode, 2)]))
+    }
+
     @Test func `the last voter in the way gets a second one, and hands over to it`() {
         let target = MembershipTarget(
             voters: [4, 5],
