@@ -34,7 +34,8 @@ struct AcceptCopy: ToolCommand {
         Warning: do not do this for most copies of a partition while another broker has
         a newer one, even if that broker is away. The older copies would outvote it, and
         its newer records would be deleted. Start with empty directories instead, and
-        use martlet topic recover.
+        use martlet topic recover. A copy that was away counts as older, too: so start
+        the other brokers first.
         """
 
     func perform() async throws {
