@@ -171,13 +171,16 @@ extension RaftManager {
             if RepairMessage.isForSnapshot(message) {
                 return replica.sendSnapshot(to: message.from)
             }
-            guard RepairMessage.isAboutState(message) else { return answer(message, of: replica) }
-            replica.sendState(after: message.index, to: message.from)
+            answer(message, of: replica)
         }
     }
 
-    /// Sends entries to a replica that has lost them, if they are whole here.
+    /// Sends entries or a state to a replica that has lost them, if they are whole here.
     private func answer(_ question: Message, of replica: Replica) {
+        if RepairMessage.isAboutState(question) {
+            guard mayReadForOthers else { return postpone(question: question, of: replica) }
+            return replica.sendState(after: question.index, to: question.from)
+        }
         let (first, last) = (question.index, question.rejectHint)
         replica.repairs.noteLacking(question.from, from: first, through: last)
         if first <= last, first < replica.log.firstIndex {

@@ -2,7 +2,6 @@ import Model
 import NIOCore
 import Raft
 import RaftLog
-import Synchronization
 
 /// The state with which a log begins, while its file is damaged.
 struct FirstStateRepair {
@@ -90,7 +89,6 @@ extension Replica {
     /// Sends the state after an entry to a replica that has lost it, if it is whole here.
     func sendState(after index: LogIndex, to node: NodeID) {
         guard log.keepsRecords, index <= applied,
-            manager.shard.common.repairs.load(ordering: .relaxed) < Repairs.readsMax,
             manager.sender?.takesCatchUp(to: node.owner) ?? false
         else { return }
         manager.repairsUnderWay += 1
@@ -100,6 +98,7 @@ extension Replica {
             loop.execute {
                 let (manager, replica) = bound.value
                 manager.repairsUnderWay -= 1
+                defer { manager.answerPostponedQuestions() }
                 guard let found, found.state.count <= Repairs.answerBytesMax, !replica.isStopped,
                     !replica.isSuspect
                 else { return }

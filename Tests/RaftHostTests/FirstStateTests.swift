@@ -4,9 +4,10 @@ import LogCapture
 import Model
 import NIOCore
 import Raft
-import RaftHost
 import RaftLog
 import Testing
+
+@testable import RaftHost
 
 /// The file of the state with which a log begins is damaged.
 @Suite struct FirstStateTests {
@@ -56,6 +57,20 @@ import Testing
         leader.manager?.scrub(1001)
         #expect(cluster.run { leader.files.contents(of: path) == bytes })
         #expect(cluster.run { cluster.replica(leader)?.isFirstStateDamaged == false })
+    }
+
+    @Test func `a question for a state waits while others are being read for`() throws {
+        let (cluster, leader) = try started(hosts: 3)
+        let (path, bytes) = try damage(leader, cluster)
+        let asked = cluster.hosts.filter { $0 !== leader }.compactMap { cluster.replica($0) }
+        for source in asked { source.manager.repairsUnderWay += Repairs.readsMax }
+        leader.manager?.startScrubbing(every: .zero)
+        leader.manager?.scrub(1001)
+        try #require(cluster.run { asked.allSatisfy { $0.repairs.postponedQuestion != nil } })
+        // No further question arrives.
+        cluster.loses = { RepairMessage.isOne($0) && $0.type == .appendResponse }
+        for source in asked { source.manager.repairsUnderWay -= Repairs.readsMax }
+        #expect(cluster.run { leader.files.contents(of: path) == bytes })
     }
 
     @Test(arguments: [true, false])
