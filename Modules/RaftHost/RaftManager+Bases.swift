@@ -48,7 +48,10 @@ extension RaftManager {
         if !replica.log.hasCleanedRecords { replica.isBaseDamaged = false }
         guard replica.isBaseDamaged || entry != nil else { return }
         let lacking = entry.map { $0.lacking.subtracting($0.compacted.keys) } ?? []
-        guard let source = anotherVoter(of: replica, except: lacking) else { return }
+        let doubtful = replica.repairs.silentSource.map { lacking.union([$0]) } ?? lacking
+        let preferred = anotherVoter(of: replica, except: doubtful)
+        guard let source = preferred ?? anotherVoter(of: replica, except: lacking) else { return }
+        replica.repairs.silentSource = nil
         let fetch = BaseFetch(nil, from: source)
         fetch.next = replica.log.logStartOffset
         // What is fetched has only records: other entries that are still needed have to stay.
@@ -154,6 +157,7 @@ extension RaftManager {
         guard fetch.ticksLeft <= 0 else { return }
         fetch.attempts += 1
         if fetch.isWhole || fetch.isInVain(leader: replica.core.leader) {
+            if !fetch.isWhole { replica.repairs.silentSource = fetch.source }
             return replica.endBaseFetch()
         }
         if fetch.keepsSound, fetch.attempts % BaseFetch.attemptsOfOne == 0 {

@@ -43,6 +43,8 @@ struct Repairs {
     var failedFetches = 0
     /// How many have ended in any way since these records were found damaged.
     var endedFetches = 0
+    /// Who was asked in vain for records before the log; the next fetch asks another, if it can.
+    var silentSource: NodeID?
     /// Whether the journal says that the log cannot begin behind an entry that was cleaned away.
     var hasToldOfPlace = false
     /// Whether the refusal of another replica's records was logged; false once some are taken.

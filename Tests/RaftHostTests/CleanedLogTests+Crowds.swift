@@ -1,0 +1,34 @@
+import Model
+import Raft
+import RaftLog
+import Testing
+
+@testable import RaftHost
+
+/// What matters when the records before the logs of many groups are damaged together.
+extension CleanedLogTests {
+    /// Starts a host again without the rows of the records before its log.
+    private func loseRows(of host: HostCluster.Host, _ cluster: HostCluster) throws -> Replica {
+        let path = try #require(
+            host.files.paths.first { $0.contains(".base/") && $0.hasSuffix("entries") }
+        )
+        try host.files.remove(path)
+        cluster.kill(host)
+        try cluster.start(host)
+        return try #require(cluster.replica(host))
+    }
+
+    @Test func `who was asked in vain for damaged records is not asked next`() throws {
+        let (cluster, leader) = try started()
+        cluster.loses = { BaseMessage.isOne($0) }
+        let replica = try loseRows(of: leader, cluster)
+        var sources: [NodeID] = []
+        for _ in 0..<5 {
+            try #require(cluster.run { replica.baseFetch != nil })
+            let fetch = try #require(replica.baseFetch)
+            #expect(fetch.source != sources.last)
+            try #require(cluster.run(ticks: 400) { replica.baseFetch == nil })
+            sources.append(fetch.source)
+        }
+    }
+}
