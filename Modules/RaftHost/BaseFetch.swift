@@ -39,10 +39,10 @@ final class BaseFetch {
     static let patienceTicks = 10
     /// After so many questions in vain it is given up.
     static let attemptsMax = 30
-    /// The same for a copy that waits for its turn at the leader: 10 minutes.
+    /// The same for a copy that waits for its turn at the source: 10 minutes.
     ///
     /// With the smallest budget and many copies at once, it may wait nearly that long.
-    static let attemptsAtLeaderMax = 600
+    static let attemptsInTurnMax = 600
     /// After so many of them somebody else is asked, if it does not matter who answers.
     static let attemptsOfOne = 3
     /// After one that came to nothing, so many ticks go by before damage is seen to again.
@@ -56,9 +56,10 @@ final class BaseFetch {
     }
 
     /// Whether it was asked for in vain too often; then all that has come is dropped.
-    func isInVain(leader: NodeID) -> Bool {
-        let waitsForLeader = snapshot != nil && copy != nil && source == leader
-        return attempts > (waitsForLeader ? Self.attemptsAtLeaderMax : Self.attemptsMax)
+    ///
+    /// - Parameter waitsForTurn: whether the source is known to be at work, perhaps for others.
+    func isInVain(waitsForTurn: Bool) -> Bool {
+        attempts > (waitsForTurn && copy != nil ? Self.attemptsInTurnMax : Self.attemptsMax)
     }
 }
 

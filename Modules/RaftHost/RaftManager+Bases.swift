@@ -156,7 +156,8 @@ extension RaftManager {
         fetch.ticksLeft -= 1
         guard fetch.ticksLeft <= 0 else { return }
         fetch.attempts += 1
-        if fetch.isWhole || fetch.isInVain(leader: replica.core.leader) {
+        let isAtLeader = fetch.source == replica.core.leader && fetch.snapshot != nil
+        if fetch.isWhole || fetch.isInVain(waitsForTurn: isAtLeader || sendsPieces(fetch.source)) {
             if !fetch.isWhole { replica.repairs.silentSource = fetch.source }
             return replica.endBaseFetch()
         }
@@ -164,6 +165,12 @@ extension RaftManager {
             fetch.source = anotherVoter(of: replica) ?? fetch.source
         }
         if fetch.copy == nil { begin(fetch, for: replica) } else { ask(fetch, for: replica) }
+    }
+
+    /// Whether a replica's daemon has lately sent records before a log, of whatever group.
+    func sendsPieces(_ node: NodeID) -> Bool {
+        let window = UInt64(BaseFetch.attemptsMax * BaseFetch.patienceTicks)
+        return lastPieces[node.owner].map { ticks < $0 + window } ?? false
     }
 
     private func take(_ answer: ReceivedMessage, for replica: Replica) {
@@ -194,6 +201,7 @@ extension RaftManager {
         // Without any, nothing more is left there up to the end.
         let bytes = answer.message.entries.first?.payload.copyBytes() ?? []
         (fetch.isBusy, fetch.attempts) = (true, 0)
+        lastPieces[fetch.source.owner] = ticks
         let bound = NIOLoopBound((self, replica, fetch), eventLoop: eventLoop)
         let loop = eventLoop
         replica.directory.add(bytes, to: copy, learntEnd: learntEnd, below: below) { result in

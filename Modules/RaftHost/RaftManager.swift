@@ -83,6 +83,8 @@ public final class RaftManager {
     var damageLines = DamageLines()
     /// Questions for records before a log, until the budget has room for their answers.
     var baseQuestions: Deque<(Replica, ReceivedMessage)> = []
+    /// When a piece of such records was last taken from each daemon, for any group; in ticks.
+    var lastPieces: [Int32: UInt64] = [:]
     /// Reads what is on disk, once that was asked for.
     var scrubber: Scrubber?
     /// Replicas whose logs begin with a damaged state.

@@ -31,4 +31,24 @@ extension CleanedLogTests {
             sources.append(fetch.source)
         }
     }
+
+    @Test func `a repair waits for its turn while the source sends to other groups`() throws {
+        let (cluster, leader) = try started()
+        var answers = 0
+        cluster.loses = { message in
+            guard BaseMessage.isOne(message), message.type == .append else { return false }
+            answers += 1
+            return answers > 1
+        }
+        let replica = try loseRows(of: leader, cluster)
+        try #require(cluster.run { answers > 1 })
+        let (fetch, manager) = (try #require(replica.baseFetch), replica.manager)
+        try #require(!manager.lastPieces.isEmpty)
+        for _ in 0..<5 {
+            for host in cluster.hosts { manager.lastPieces[host.owner] = manager.ticks }
+            _ = cluster.run(ticks: 100) { false }
+        }
+        #expect(replica.baseFetch === fetch)
+        #expect(cluster.run(ticks: 300) { replica.baseFetch !== fetch })
+    }
 }
