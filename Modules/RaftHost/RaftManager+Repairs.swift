@@ -290,8 +290,12 @@ extension RaftManager {
         let entry = replica.repairs.entries[place]
         let others = replica.repairSources
         let isGone = replica.leadership.isLeader && others.allSatisfy { entry.compacted[$0] != nil }
+        // The snapshots of other groups may hold all places at its sources.
+        let waitsForTurn =
+            replica.repairs.snapshotRequests.mayWaitForTurn
+            && entry.compacted.keys.contains { sendsPieces($0) }
         let isLetGo =
-            answer.reject && answer.from == replica.core.leader
+            answer.reject && answer.from == replica.core.leader && !waitsForTurn
             && entry.isHopeless(askedOf: others.count)
         guard isGone || isLetGo, entry.damage.last > replica.applied,
             replica.repairs.snapshotRequests.areInVain(at: replica.applied),

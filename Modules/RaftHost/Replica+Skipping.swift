@@ -13,6 +13,9 @@ struct SnapshotRequests {
     /// Whether it has asked for about half a minute: releases before 0.10.45 never answer.
     func areInVain(at applied: LogIndex) -> Bool { self.applied == applied && count > 6 }
 
+    /// Whether it has asked for less than about ten minutes: so long a busy source is waited for.
+    var mayWaitForTurn: Bool { count <= 16 }
+
     /// Counts one more if it is time; the pause doubles up to a minute, as snapshots may be large.
     mutating func add(at tick: UInt64, applied: LogIndex) -> Bool {
         if self.applied != applied { (self.applied, count, nextTick) = (applied, 0, 0) }

@@ -127,6 +127,23 @@ import Testing
         #expect(cluster.run { areWhole(damaged, cluster) })
     }
 
+    @Test func `a replica keeps its vote while its sources send to other groups`() throws {
+        let (cluster, leader) = try logs.started()
+        let others = cluster.hosts.prefix(3).filter { $0 !== leader }
+        try #require(try logs.clean(cluster, others[1]) != nil)
+        try logs.addSegment(cluster, leader)
+        try damage([others[0]], cluster)
+        cluster.loses = { $0.type == .snapshot }
+        try cluster.start(others[0])
+        let replica = try #require(cluster.replica(others[0]))
+        for _ in 0..<9 {
+            replica.manager.lastPieces[leader.owner] = replica.manager.ticks
+            _ = cluster.run(ticks: 100) { false }
+        }
+        #expect(replica.isDamaged && !replica.isSuspect)
+        #expect(cluster.run(ticks: 600) { replica.isSuspect })
+    }
+
     @Test func `a late snapshot of another replica does not end the copy under way`() throws {
         let (cluster, leader, damaged) = try stuck()
         let replica = try #require(cluster.replica(damaged[0]))
