@@ -1,3 +1,4 @@
+import Disk
 import Model
 import Raft
 import RaftLog
