@@ -50,6 +50,8 @@ struct TopicPlacing {
         }
         var assigner = loads(metadata).assigner
         assigner.avoid(full: fullBrokers.sorted())
+        let present = metadata.topic(topic)?.partitions ?? []
+        assigner.continueTopic(present.map { $0.desired.map(\.broker) })
         if !topic.isInternal { assigner.replicasMax = replicasMax }
         do throws(AssignmentError) {
             let placed = try assigner.assign(partitions: partitions, replicationFactor: replicas)

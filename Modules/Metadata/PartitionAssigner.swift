@@ -107,6 +107,26 @@ public struct PartitionAssigner: Sendable {
         }
     }
 
+    /// Lets the next partitions even out those that their topic has already.
+    ///
+    /// - Parameter present: the brokers of each of these, the preferred leader first. They must be
+    ///   part of the loads that the assigner was made with.
+    public mutating func continueTopic(_ present: [[BrokerID]]) {
+        for brokers in present {
+            for (place, id) in brokers.enumerated() {
+                let position = candidates.firstPosition { $0.load.broker >= id }
+                guard position < candidates.count, candidates[position].load.broker == id else {
+                    continue
+                }
+                candidates[position].load.replicas -= 1
+                candidates[position].topicReplicas += 1
+                guard place == 0 else { continue }
+                candidates[position].load.leaders -= 1
+                candidates[position].topicLeaders += 1
+            }
+        }
+    }
+
     /// The brokers of each partition, the preferred leader first.
     public static func assign(
         partitions: Int,

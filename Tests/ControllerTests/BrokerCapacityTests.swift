@@ -54,6 +54,26 @@ import Testing
         #expect(world.metadata.loads().allSatisfy { $0.replicas == 4 })
     }
 
+    @Test(arguments: [Int16(1), 3])
+    func `topics that grow by one partition at a time are spread`(replicas: Int16) async throws {
+        let world = await World()
+        try await world.registerAll()
+        let (controller, names) = (world.controller, ["a", "b", "c"])
+        for name in names {
+            _ = try await world.createTopic(name, partitions: 1, replicas: replicas)
+        }
+        for count in Int32(2)...3 {
+            let request = ControllerCreatePartitionsRequest(
+                topics: names.map { PartitionIncrease(name: $0, count: count) }
+            )
+            _ = try await world.whileTicking { try await controller.createPartitions(request) }
+        }
+        for topic in world.metadata.topics {
+            let leaders: [BrokerID] = topic.partitions.map { $0.preferredLeader.broker }
+            #expect(leaders.sorted() == [1, 2, 3])
+        }
+    }
+
     @Test func `topics that get more copies leave room for new ones`() async throws {
         let world = await World(partitionsPerBrokerMax: 20)
         try await world.registerAll(2)
