@@ -43,6 +43,8 @@ enum Trouble: Equatable, Sendable {
     case lostRecords(directory: String)
     /// A copy has committed entries on its disk, and has applied none for a minute.
     case stalledCopy(topic: String, partition: Int32)
+    /// The new copy of a partition that is led here has not answered for a minute.
+    case stalledMove(topic: String, partition: Int32, broker: BrokerID)
     /// A copy has had other members than the metadata for a minute, while no replicas move.
     case otherMembers(topic: String, partition: Int32)
     /// Groups or transactions need this topic, and the brokers cannot hold its copies.
@@ -67,6 +69,7 @@ enum Trouble: Equatable, Sendable {
         case lostState = "lost_state"
         case lostRecords = "lost_records"
         case stalledCopy = "stalled_copy"
+        case stalledMove = "stalled_move"
         case otherMembers = "other_members"
         case internalTopic = "internal_topic"
         case refusedSettings = "refused_settings"
@@ -92,6 +95,7 @@ enum Trouble: Equatable, Sendable {
         case .lostState: .lostState
         case .lostRecords: .lostRecords
         case .stalledCopy: .stalledCopy
+        case .stalledMove: .stalledMove
         case .otherMembers: .otherMembers
         case .internalTopic: .internalTopic
         case .refusedSettings: .refusedSettings
@@ -103,7 +107,7 @@ enum Trouble: Equatable, Sendable {
         switch self {
         case .shareGroups(let topic, _), .compaction(let topic, _), .lostState(let topic, _): topic
         case .stalledCopy(let topic, _), .otherMembers(let topic, _): topic
-        case .unmovedMessages(let topic, _): topic
+        case .unmovedMessages(let topic, _), .stalledMove(let topic, _, _): topic
         default: nil
         }
     }
@@ -136,6 +140,9 @@ enum Trouble: Equatable, Sendable {
             "partitions whose only copy is in \(directory) may have lost their newest records"
         case .stalledCopy(let topic, let number):
             "its copy of \(topic)-\(number) has stopped applying committed records"
+        case .stalledMove(let topic, let number, let broker):
+            "a move waits: the new copy of \(topic)-\(number) on broker \(broker) does not "
+                + "answer here"
         case .otherMembers(let topic, let number):
             "its copy of \(topic)-\(number) knows other members than the controllers"
         case .internalTopic(let name): "clients wait for \(name), which cannot be created"
@@ -202,6 +209,11 @@ enum Trouble: Equatable, Sendable {
             "They are stored, but this copy cannot serve them. If the broker's journal tells of "
                 + "reads that fail or hang, see to those. Otherwise it is a fault of the program: "
                 + "restart the broker, and please report it with the journal."
+        case .stalledMove:
+            "The journals of both brokers say what becomes of their Raft streams. Each must reach "
+                + "the other's peer address: look at firewalls, peer_allow_list, certificates and "
+                + "the MTU. The move then goes on by itself. martlet cluster status shows all "
+                + "moves, and martlet cluster reassign changes or cancels them."
         case .otherMembers:
             "If the copy is still catching up, wait. Otherwise it counts wrong majorities, and "
                 + "acknowledged records can be lost. Do not reassign the partition, but replace "

@@ -30,6 +30,8 @@ final class Reassigner {
         var logged: ReassignmentStep?
         /// How far the copy here is verified, if the target asks for that.
         var verification = CopyVerification()
+        /// How well the learners answer whose brokers are online.
+        var silences: [NodeID: LearnerSilence] = [:]
     }
 
     /// Ticks of a tenth of a second after which something is asked for again: a second.
@@ -93,9 +95,39 @@ final class Reassigner {
         for group in works.keys.sorted() {
             go(on: group)
             if ticks % Self.patience == 0, let replica = shard.table.partition(of: group)?.replica {
+                lookAtLearners(of: group)
                 works[group]?.mark = replica.log.lastIndex
             }
         }
+    }
+
+    /// Notes a move that waits for a silent learner, although its broker is online; once a second.
+    ///
+    /// Nobody else can tell: the partition has all its former copies, and the controllers hear both
+    /// brokers.
+    private func lookAtLearners(of group: RaftGroupID) {
+        guard let work = works[group], let partition = shard.table.partition(of: group),
+            let replica = partition.replica, let info = shard.info(of: group)
+        else { return }
+        let membership = view(of: partition, replica, work).membership
+        var silences: [NodeID: LearnerSilence] = [:]
+        for node in membership.members.learners {
+            guard let learner = info.replica(node), shard.shared.metadata.isAt(learner) else {
+                continue
+            }
+            var silence = work.silences[node] ?? LearnerSilence()
+            let isStalled = silence.look(
+                match: replica.progress(of: node)?.match ?? 0,
+                isActive: membership.isActive(node),
+                hasCaughtUp: membership.hasCaughtUp(node)
+            )
+            silences[node] = silence
+            guard isStalled else { continue }
+            shard.shared.limits.troubles.note(
+                .stalledMove(topic: partition.topic, partition: partition.id, broker: node.broker)
+            )
+        }
+        works[group]?.silences = silences
     }
 
     /// The voters of a group that is led here, if its move waits for a broker; else nil.

@@ -217,6 +217,25 @@ import Testing
         try await again.stop()
     }
 
+    @Test func `a move whose new copy does not answer is a trouble`() async throws {
+        let (broker, client) = try await started()
+        _ = try await alter(client, "t", to: [1, 2])
+        let newcomer = NodeID(owner: 2, incarnation: 2)
+        try await broker.reference.run { broker in
+            let replica = ReplicaReference(group: 1001, node: newcomer)
+            (broker.controllers as? TestController)?.commit(.replicasStarted([replica]))
+        }
+        try await until(broker) { $1.replica?.configuration.learners == [newcomer] }
+        try await eventually {
+            try await broker.reference.run { broker -> Bool in
+                for _ in 0..<100 { broker.shard.reassigner.tick() }
+                let expected = Trouble.stalledMove(topic: "t", partition: 0, broker: 2)
+                return broker.shard.shared.limits.troubles.current().contains(expected)
+            }
+        }
+        try await broker.stop()
+    }
+
     /// The next report of members that the broker has for the controllers.
     private func members(_ broker: TestBroker) async throws -> MembersReport {
         while true {
