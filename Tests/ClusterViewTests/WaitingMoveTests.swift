@@ -144,6 +144,44 @@ import Testing
         #expect(said(learner: 1, isActive: false).isEmpty)
     }
 
+    @Test func `a decommission is named while the broker has copies and none moves`() {
+        func said(leaving: Int32, moves: [ReassignmentDescription] = []) -> [String] {
+            let partition = PartitionDescription(
+                id: 0,
+                leader: 1,
+                leaderEpoch: 1,
+                replicas: [1, 2, 3],
+                inSync: [1, 2, 3],
+                offline: []
+            )
+            let topics = [
+                TopicDescription(name: "t", id: .zero, isInternal: false, partitions: [partition])
+            ]
+            let quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: [])
+            let report = ClusterReport(
+                cluster: ClusterDescription(controllerID: 1, brokers: [], topics: topics),
+                moves: moves,
+                controllers: .success(quorum),
+                copiesMin: [:],
+                leavingBrokers: [leaving],
+                addresses: [:]
+            )
+            return Finding.all(report).map(\.what).filter { $0.contains("being decommissioned") }
+        }
+        let expected =
+            "Broker 3 is being decommissioned, but nothing moves away from it: "
+            + "it still has 1 copy, and gets no new ones."
+        #expect(said(leaving: 3) == [expected])
+        #expect(said(leaving: 4).isEmpty)
+        let move = ReassignmentDescription(
+            partition: PartitionName("t", 0),
+            replicas: [1, 2, 3],
+            adding: [],
+            removing: [3]
+        )
+        #expect(said(leaving: 3, moves: [move]).isEmpty)
+    }
+
     @Test func `a copy that stays is waited for only if the target has no majority without it`() {
         #expect(findings(to: [1, 3], away: [3]).count == 1)
         #expect(findings(to: [1, 3, 4], away: [3]).isEmpty)

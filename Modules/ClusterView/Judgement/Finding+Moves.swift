@@ -28,6 +28,29 @@ extension Finding {
         }
     }
 
+    /// Brokers that are being decommissioned and have copies, none of which moves.
+    ///
+    /// Only the controllers' plan knows the reason, so the advice asks for that.
+    static func waitingDecommissions(_ report: ClusterReport) -> [Finding] {
+        guard case .success = report.controllers else { return [] }
+        return report.leavingBrokers.compactMap { broker -> Finding? in
+            let partitions = report.cluster.topics.flatMap(\.partitions)
+            let held: Int = partitions.count { $0.replicas.contains(broker) }
+            let isMoving = report.moves.contains { $0.replicas.contains(broker) }
+            guard held > 0, !isMoving else { return nil }
+            let copies = Words.count(held, "copy", plural: "copies")
+            return Finding(
+                what: "Broker \(broker) is being decommissioned, but nothing moves away from it: "
+                    + "it still has \(copies), and gets no new ones.",
+                advice: """
+                    See what cannot move, and why: martlet cluster decommission \(broker) \
+                    --dry-run; if it names nothing, other moves come first. To let the broker \
+                    stay: martlet cluster decommission \(broker) --cancel
+                    """
+            )
+        }
+    }
+
     /// New controllers that get no vote while they are away.
     ///
     /// One that replaces a voter is named as that voter.

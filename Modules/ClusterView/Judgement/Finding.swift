@@ -24,7 +24,8 @@ public struct Finding: Encodable, Equatable, Sendable {
         let worst: [Finding] =
             controllers(report) + brokersAway(report) + leaderless(report) + withoutRoom(report)
             + uncheckedRights(report) + waitingMoves(report) + waitingControllers(report)
-        return worst + disks(report) + troubles(report) + behind(report) + transactions(report)
+        let urgent: [Finding] = worst + waitingDecommissions(report)
+        return urgent + disks(report) + troubles(report) + behind(report) + transactions(report)
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
             + crowdedRacks(report)
     }
