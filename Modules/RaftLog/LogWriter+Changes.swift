@@ -307,15 +307,28 @@ extension LogWriter {
         let names = try files.kind(of: grave) == .directory ? files.list(grave) : []
         var steps = names.map { name in
             BackgroundStep { () throws(DiskError) in
-                _ = try Self.clear("\(grave)/\(name)", files)
+                _ = try Self.clear(deleted: "\(grave)/\(name)", files)
             }
         }
         steps.append(
             BackgroundStep { () throws(DiskError) in
-                if try Self.clear(grave, files) { try body() }
+                if try Self.clear(deleted: grave, files) { try body() }
             }
         )
         backgroundSteps(steps[...])
+    }
+
+    /// Removes what a deleted group has left; false if not even that found room.
+    ///
+    /// What this user may not remove stays: it may be a copy that an operator has saved there.
+    /// Nothing reads it, so that is no reason to end the process.
+    private static func clear(deleted path: String, _ files: any FileStore) throws(DiskError)
+        -> Bool
+    {
+        do throws(DiskError) { return try clear(path, files) } catch {
+            guard error.isForbidden else { throw error }
+            return true
+        }
     }
 
     /// Removes a file or a directory of files, unless it is gone; false if not even that found

@@ -268,7 +268,12 @@ struct Recovery {
             let path = "\(partitions)/\(name)"
             if deleted.contains(name) || name.hasPrefix("deleted-") {
                 guard isRoomy else {
-                    try reading { () throws(DiskError) in try Self.removeTree(path, files) }
+                    try reading { () throws(DiskError) in
+                        do throws(DiskError) { try Self.removeTree(path, files) } catch {
+                            // See `LogWriter.clear(deleted:)`.
+                            guard error.isForbidden, name.hasPrefix("deleted-") else { throw error }
+                        }
+                    }
                     continue
                 }
                 // No group will ever have this name.

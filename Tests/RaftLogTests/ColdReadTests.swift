@@ -1,4 +1,5 @@
 import Disk
+import Glibc
 import Model
 import NIOCore
 import Raft
@@ -258,6 +259,24 @@ import Testing
         #expect(names.filter { $0.hasSuffix(".snapshot") } == [SnapshotFile.name(120)])
         log.adoptBeginning()
         #expect(names.compactMap(SegmentPath.first).min() == log.firstIndex)
+    }
+
+    @Test func `what may not be removed from a deleted group's directory stays`() throws {
+        let harness = try Harness(options: Self.options)
+        _ = try Self.fill(harness, seed: 45)
+        let partitions = "\(Harness.root)/partitions"
+        let name = try #require(try harness.files.list(partitions).first)
+        try harness.files.makeDirectory("\(partitions)/\(name)/saved")
+        // Once for the directory itself, and once as a part of the group's.
+        for _ in 0..<2 { harness.files.fail(.remove, path: "/saved", code: EACCES) }
+        harness.groups[1001] = nil
+        harness.directory.delete(1001) { _ in }
+        harness.run()
+        let grave = try #require(try harness.files.list(partitions).first)
+        #expect(try harness.files.list("\(partitions)/\(grave)") == ["saved"])
+        let log = try harness.create(1001, incarnation: 2)
+        try harness.append(log, term: 1, [makeBatch(seed: 9)])
+        #expect(try harness.readAll(log).count == 1)
     }
 
     @Test func `a deleted group's directory goes, and a new group starts from nothing`() throws {
