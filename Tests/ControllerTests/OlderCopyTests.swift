@@ -259,6 +259,7 @@ import Testing
         async throws
     {
         let world = try await worldWithOrders()
+        world.brokers.change(4) { $0.isUp = true }
         try await register(4, world, session: 1, found: 5)
         _ = try await world.reassign("orders", to: [1, 2, 4])
         try await world.settle { world.metadata.startedReplicas(on: 4).count == 1 }
