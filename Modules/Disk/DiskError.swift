@@ -90,9 +90,6 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
             || (code == ENOMEM && (!isOfWriting || operation == .rename))
     }
 
-    /// Whether the user lacks the right to do it.
-    public var isForbidden: Bool { code == EACCES || code == EPERM }
-
     /// Whether the user may not enter a directory on the way to the path.
     public var isOutOfReach: Bool { operation == .stat && code == EACCES }
 
