@@ -94,7 +94,7 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     public var isOutOfReach: Bool { operation == .stat && code == EACCES }
 
     /// Whether the user or the sandbox lacks the right for the call.
-    var isForbidden: Bool { code == EACCES || code == EPERM }
+    public var isForbidden: Bool { code == EACCES || code == EPERM }
 
     /// Whether the medium could not give back what is stored there.
     public var isUnreadable: Bool { operation == .read && code == EIO }
