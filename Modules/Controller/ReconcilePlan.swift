@@ -149,7 +149,7 @@ struct ReconcilePlan: Equatable {
     ///
     /// If its data directory is missing, it is waited for: for a time, and as long as the other
     /// replicas could not fill a new one. If the replica is itself the successor of one whose
-    /// directory has come back, the earlier one stays.
+    /// directory has come back, the earlier one stays, unless the successor votes already.
     private func isLost(
         _ replica: ReplicaInfo,
         _ info: PartitionInfo,
@@ -157,7 +157,7 @@ struct ReconcilePlan: Equatable {
         _ metadata: ClusterMetadata
     ) -> Bool {
         let directory = replica.directoryID
-        if broker.has(directory) { return info.predecessor(of: replica, on: broker) != nil }
+        if broker.has(directory) { return leaders.givesWay(replica, in: info, on: broker) }
         guard broker.misses(directory) else { return true }
         guard !awaited.contains(directory) else { return false }
         if info.reassignment != nil {

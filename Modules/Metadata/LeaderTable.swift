@@ -63,6 +63,18 @@ public struct LeaderTable: Equatable, Sendable {
         return voters.count(where: isLive) > voters.count / 2
     }
 
+    /// Whether a joining replica is given up for the earlier one, whose directory has come back.
+    ///
+    /// Not once it has its vote: its broker then runs it instead of the earlier one.
+    public func givesWay(
+        _ joining: ReplicaInfo,
+        in info: PartitionInfo,
+        on broker: BrokerInfo
+    ) -> Bool {
+        info.predecessor(of: joining, on: broker) != nil
+            && !voters(of: info).contains { $0.node == joining.node }
+    }
+
     /// Whether a group's last leader has stepped down, and no successor is known.
     public func hasLostLeader(_ group: RaftGroupID) -> Bool {
         leader(of: group)?.hasSteppedDown == true

@@ -165,6 +165,21 @@ private struct Disks {
         #expect(disks.cluster.metadata.tombstone(group)?.unconfirmed == [node(1, 2)])
     }
 
+    @Test func `a successor that votes stays when the disk comes back`() throws {
+        var disks = Disks()
+        try disks.createPartition()
+        disks.register(11, more: [12], missing: [1])
+        disks.replace(node(1))
+        disks.register(11, more: [12, 1])
+        let (info, broker) = (try disks.info, try disks.broker)
+        let successor = try #require(info.replica(node(1, 2)))
+        var leaders = LeaderTable()
+        #expect(leaders.givesWay(successor, in: info, on: broker))
+        let votes = LaggingCopies(revision: 1, nodes: [], voters: [node(1), node(1, 2), node(3)])
+        leaders.take(LeaderReport(group: group, term: 2, node: node(3), lagging: votes))
+        #expect(!leaders.givesWay(successor, in: info, on: broker))
+    }
+
     @Test func `a move leaves a replica on its missing disk`() throws {
         var disks = Disks()
         try disks.createPartition()
