@@ -182,6 +182,10 @@ private struct PartitionProduce {
         if batch.rules.delays == nil, broker.shard.doubtsSettings, hearsRefusals {
             // Delays may have been enabled while this broker was away: no message may come early.
             batch.rules.delays = DelayRules(knowsSettings: false)
+            // Where only headers are validated, limits for times have no effect.
+            if !batch.rules.checksRecords {
+                (batch.rules.pastMax, batch.rules.futureMax) = (.max, .max)
+            }
             batch.rules.checksRecords = true
         }
         if batch.rules.delays != nil || batch.rules.limitsTimes {

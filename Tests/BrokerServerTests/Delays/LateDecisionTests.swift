@@ -56,6 +56,16 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `settings that may be old bring no limit for times into force`() async throws {
+        let broker = try await TestBroker.start { $0.checksRecords = false }
+        try await broker.createTopic("t", configs: ["message.timestamp.before.max.ms": "500"])
+        try await broker.reference.run { $0.shard.shared.limits.mayHaveOldSettings = true }
+        let client = try await broker.client()
+        let old = try SampleRecord.batch([SampleRecord("from 1970")])
+        #expect(try await ServingTests.produce(client, "t", old).errorCode == 0)
+        try await broker.stop()
+    }
+
     @Test func `a decision does not count what an uncommitted one decides`() async throws {
         let broker = try await TestBroker.start()
         let configs = ["martlet.delay.enable": "true"]
