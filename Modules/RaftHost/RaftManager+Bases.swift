@@ -334,6 +334,8 @@ extension RaftManager {
                     replica.sentPiece(copied, for: question)
                     manager.metrics.catchUpBytes.add(bytes.count)
                     manager.scheduleFlush()
+                // A snapshot that was just taken is not on disk yet. The question comes again.
+                case .failure(.outOfRange): break
                 case .failure(let error):
                     replica.readFailed(error, at: error.isFailedCall ? Offset(Int64(from)) : nil)
                 }

@@ -52,4 +52,19 @@ extension CleanedLogTests {
         #expect(replica.baseFetch === fetch)
         #expect(cluster.run(ticks: 300) { replica.baseFetch !== fetch })
     }
+
+    @Test func `a question for records that are not on disk yet is no error`() throws {
+        let (cluster, host) = try started()
+        let source = try #require(cluster.replica(host))
+        let other = try #require(cluster.hosts.first { $0 !== host })
+        let asker = try #require(cluster.replica(other))
+        let fetch = BaseFetch(nil, from: source.nodeID)
+        fetch.next = 500
+        let question = BaseMessage.question(fetch, below: 1_000, beginning: 0, from: asker)
+        // As after a snapshot whose write has not returned.
+        source.highWatermark = 1_000
+        source.manager.receive([ReceivedMessage(group: 1001, message: question, chain: nil)])
+        cluster.settle()
+        #expect(!host.log.texts.contains { $0.contains("cannot read its log") })
+    }
 }
