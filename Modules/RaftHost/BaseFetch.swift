@@ -45,6 +45,8 @@ final class BaseFetch {
     static let attemptsInTurnMax = 600
     /// After so many of them somebody else is asked, if it does not matter who answers.
     static let attemptsOfOne = 3
+    /// For so many ticks after its own last question a replica is taken to lack the records, too.
+    static let lackingTicks: UInt64 = 100
     /// After one that came to nothing, so many ticks go by before damage is seen to again.
     static let pauseTicks = 50
     /// The longest such pause, after many errors: 10 minutes.

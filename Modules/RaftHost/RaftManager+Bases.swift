@@ -157,7 +157,8 @@ extension RaftManager {
         guard fetch.ticksLeft <= 0 else { return }
         fetch.attempts += 1
         let isAtLeader = fetch.source == replica.core.leader && fetch.snapshot != nil
-        if fetch.isWhole || fetch.isInVain(waitsForTurn: isAtLeader || sendsPieces(fetch.source)) {
+        let isInLine = sendsPieces(fetch.source) && mayHaveBase(fetch.source, replica)
+        if fetch.isWhole || fetch.isInVain(waitsForTurn: isAtLeader || isInLine) {
             if !fetch.isWhole { replica.repairs.silentSource = fetch.source }
             return replica.endBaseFetch()
         }
@@ -171,6 +172,18 @@ extension RaftManager {
     func sendsPieces(_ node: NodeID) -> Bool {
         let window = UInt64(BaseFetch.attemptsMax * BaseFetch.patienceTicks)
         return lastPieces[node.owner].map { ticks < $0 + window } ?? false
+    }
+
+    /// Whether another replica may have the records before the log, as far as is known here.
+    ///
+    /// It lacks them if it has left the group, asks for them itself, or needs a snapshot from here.
+    private func mayHaveBase(_ node: NodeID, _ replica: Replica) -> Bool {
+        guard replica.repairSources.contains(node) else { return false }
+        if let asked = replica.repairs.askedForBase[node], ticks < asked + BaseFetch.lackingTicks {
+            return false
+        }
+        guard let progress = replica.progress(of: node) else { return true }
+        return progress.match >= replica.log.firstIndex - 1
     }
 
     private func take(_ answer: ReceivedMessage, for replica: Replica) {
@@ -262,6 +275,7 @@ extension RaftManager {
         else { return }
         if message.type == .append { return take(received, for: replica) }
         guard replica.members.contains(message.from) else { return }
+        replica.repairs.askedForBase[message.from] = ticks
         // Without a snapshot's place it asks since what it has is damaged.
         if message.commit == 0 { replica.repairs.asked[message.from] = ticks }
         // Already now: the question may wait long for the budget.

@@ -59,6 +59,8 @@ struct Repairs {
     var asked: [NodeID: UInt64] = [:]
     /// The same without those that have only declined, as they do behind a slow link.
     var askedForEntries: [NodeID: UInt64] = [:]
+    /// When other replicas have asked for records before the log; in ticks.
+    var askedForBase: [NodeID: UInt64] = [:]
     /// A question of another replica that came while too many entries were being read.
     var postponedQuestion: Message?
 
@@ -72,6 +74,8 @@ struct Repairs {
     /// After so many a damaged member is no longer kept for an entry; about a minute with two.
     static let roundsBeforeRemoval = 10
     /// The same for damaged records before the log, in fetches; about two minutes without answers.
+    ///
+    /// It is longer while their source sends to other groups.
     static let fetchesBeforeRemoval = 4
 
     /// More than these are found again when they are read again.

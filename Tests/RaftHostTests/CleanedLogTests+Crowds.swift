@@ -67,4 +67,22 @@ extension CleanedLogTests {
         cluster.settle()
         #expect(!host.log.texts.contains { $0.contains("cannot read its log") })
     }
+
+    @Test func `a busy source that asks for the same records is not waited for`() throws {
+        let (cluster, leader) = try started()
+        cluster.loses = { BaseMessage.isOne($0) }
+        let replica = try loseRows(of: leader, cluster)
+        try #require(cluster.run { replica.baseFetch?.copy != nil })
+        let (fetch, manager) = (try #require(replica.baseFetch), replica.manager)
+        let host = try #require(cluster.hosts.first { $0.node == fetch.source })
+        let source = try #require(cluster.replica(host))
+        let wanted = BaseFetch(nil, from: replica.nodeID)
+        let question = BaseMessage.question(wanted, below: 40, beginning: 0, from: source)
+        for _ in 0..<8 {
+            manager.lastPieces[host.owner] = manager.ticks
+            manager.receive([ReceivedMessage(group: 1001, message: question, chain: nil)])
+            _ = cluster.run(ticks: 50) { false }
+        }
+        #expect(replica.baseFetch !== fetch)
+    }
 }
