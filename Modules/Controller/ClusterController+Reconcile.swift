@@ -59,6 +59,7 @@ extension ClusterController {
     /// Nothing else shows that: the partition still has all of its former copies.
     var moveTroubles: [TroubleReport] {
         let metadata = store.metadata
+        guard metadata.reassignmentCount > 0 else { return [] }
         var names: [BrokerID: [String]] = [:]
         for replica in (leaderState?.missing ?? []).sorted() {
             guard let partition = metadata.partition(replica.group),

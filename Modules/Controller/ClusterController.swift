@@ -233,7 +233,7 @@ public actor ClusterController {
         self.leaderState = nil
         store.leaders = LeaderTable()
         metrics.isLeader.set(0)
-        metrics.reconcilerPending.set(0)
+        showLeaderMetrics()
         for task in tasks.values { task.cancel() }
         for waiter in waiters { waiter.continuation.resume(returning: false) }
         waiters = []
@@ -381,7 +381,7 @@ public actor ClusterController {
         reconcile(isTick: true)
         push()
         checkWaiters()
-        metrics.reconcilerPending.set(leaderState.orders.openCount)
+        showLeaderMetrics()
     }
 
     // MARK: Work

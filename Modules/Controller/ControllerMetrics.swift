@@ -14,6 +14,8 @@ public struct ControllerMetrics: Sendable {
     let hangingReads: GaugeMetric
     let leftOut: GaugeMetric
     let refusedSettings: GaugeMetric
+    let unreachedBroker: GaugeMetric
+    let stalledMove: GaugeMetric
     let reconcilerPending: GaugeMetric
     let pushes: CounterMetric
     let pushesFailed: CounterMetric
@@ -31,6 +33,8 @@ public struct ControllerMetrics: Sendable {
         hangingReads = registry.gauge(.troubles, ["kind": "hanging_reads"])
         leftOut = registry.gauge(.troubles, ["kind": "left_out"])
         refusedSettings = registry.gauge(.troubles, ["kind": "refused_settings"])
+        unreachedBroker = registry.gauge(.troubles, ["kind": "unreached_broker"])
+        stalledMove = registry.gauge(.troubles, ["kind": "stalled_move"])
         reconcilerPending = registry.gauge(.reconcilerPending)
         pushes = registry.counter(.metadataPushes, ["result": "ok"])
         pushesFailed = registry.counter(.metadataPushes, ["result": "error"])
@@ -58,5 +62,14 @@ public struct ControllerMetrics: Sendable {
         hangingWrites.set(health.hasHangingDisk ? 1 : 0)
         hangingReads.set(failsToRead ? 1 : 0)
         leftOut.set(health.isMember && health.controllers == .led ? 0 : 1)
+    }
+}
+
+extension ClusterController {
+    /// Updates the metrics of what only the leader knows; they are 0 on the others.
+    func showLeaderMetrics() {
+        metrics.reconcilerPending.set(leaderState?.orders.openCount ?? 0)
+        metrics.unreachedBroker.set(reachTroubles.isEmpty ? 0 : 1)
+        metrics.stalledMove.set(moveTroubles.isEmpty ? 0 : 1)
     }
 }

@@ -367,7 +367,8 @@ extension MetricName {
         lost_state; lost_records; stalled_copy; stalled_move; other_members; internal_topic; \
         refused_settings; a certificate has expired. Controllers have only refused_settings; \
         hanging_writes; hanging_reads, which includes reads that fail; and left_out, while they \
-        know no leader, have lost their data or are no member.
+        know no leader, have lost their data or are no member. Their leader also has \
+        stalled_move and unreached_broker.
         """
     )
     /// Consumer groups coordinated here.

@@ -2,6 +2,7 @@ import InterBrokerProtocol
 import LogCapture
 import Metadata
 import Model
+import Telemetry
 import Testing
 
 @testable import Controller
@@ -271,8 +272,10 @@ import Testing
         }
         let told = await world.controller.moveTroubles.map(\.what)
         #expect(told == ["a move waits: broker 4 does not run its new copy of orders/0"])
+        let gauge = await world.controller.metrics.stalledMove
+        try await world.settle { gauge.value == 1 }
         _ = try await world.reassign("orders", to: nil)
-        #expect(await world.controller.moveTroubles.isEmpty)
+        try await world.settle { gauge.value == 0 }
     }
 
     @Test func `a replica that an accepted copy lacks is replaced when the others are back`()

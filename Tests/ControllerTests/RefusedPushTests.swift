@@ -1,5 +1,6 @@
 import InterBrokerProtocol
 import Model
+import Telemetry
 import Testing
 
 @testable import Controller
@@ -19,7 +20,10 @@ import Testing
         try await waitForAdvice(with: "inodes")
         world.brokers.change(3) { $0.refusal = Refusal("IP address not allowed") }
         try await waitForAdvice(with: "peer_allow_list")
+        let gauge = await world.controller.metrics.unreachedBroker
+        try await world.settle { gauge.value == 1 }
         world.brokers.change(3) { $0.refusal = nil }
         try await world.settle { await world.controller.reachTroubles.isEmpty }
+        try await world.settle { gauge.value == 0 }
     }
 }

@@ -5,6 +5,7 @@ import Logging
 import Metadata
 import Model
 import Synchronization
+import Telemetry
 import Testing
 
 @testable import Controller
@@ -53,6 +54,7 @@ struct World {
             proposer: log,
             clock: clock,
             random: Drawn(state: epoch),
+            metrics: ControllerMetrics(MetricsRegistry()),
             logger: capture.logger
         ) { caller, _ in FakeBrokers.Caller(brokers: brokers, caller: caller) }
         self.controller = controller
