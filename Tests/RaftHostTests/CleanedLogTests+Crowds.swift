@@ -1,4 +1,5 @@
 import Disk
+import LogCapture
 import Model
 import Raft
 import RaftLog
