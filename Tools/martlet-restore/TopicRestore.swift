@@ -177,9 +177,7 @@ final class TopicRestore: Sendable {
             configs: lifted
         )
         let fewer = replicationFactor == nil ? brokers : nil
-        let outcome = try await client.create(new, orFitTo: fewer) {
-            Terminal.say("martlet restore: \($0)")
-        }
+        let outcome = try await createWithinQuota(new, orFitTo: fewer)
         if case .refused(.topicAlreadyExists, _) = outcome?.error {
             if await client.mayHaveCreatedUnseen() {
                 throw ToolFailure(
@@ -213,6 +211,23 @@ final class TopicRestore: Sendable {
             )
         }
         return late
+    }
+
+    /// Creates the topic; waits until the timeout while the topics before it have used up a quota.
+    private func createWithinQuota(
+        _ new: NewTopic,
+        orFitTo brokers: Int?
+    ) async throws -> TopicOutcome? {
+        let end = NIODeadline.now() + client.options.deadline
+        while true {
+            let outcome = try await client.create(new, orFitTo: brokers) {
+                Terminal.say("martlet restore: \($0)")
+            }
+            guard case .refused(.throttlingQuotaExceeded, _)? = outcome?.error,
+                NIODeadline.now() < end
+            else { return outcome }
+            try await Task.sleep(for: .milliseconds(250))
+        }
     }
 
     /// Gives the topic settings; false if the controllers did not answer.

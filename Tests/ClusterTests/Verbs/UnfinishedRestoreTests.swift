@@ -54,6 +54,19 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a quota for new partitions is waited for`() async throws {
+            try await run("restore-quota") { cluster in
+                let limit = "--limit controller_mutation_rate=1"
+                try await cluster.succeed("topic", "create wide --partitions 15")
+                try await cluster.succeed("topic", "create z --partitions 1")
+                try await cluster.succeed("backup", "wide z --to more")
+                try await cluster.succeed("topic", "delete wide z --yes")
+                try await cluster.succeed("cluster", "quota --client-id martlet-restore \(limit)")
+                let restored = try await cluster.succeed("restore", "more")
+                #expect(restored.contains("restored topic 'z'"))
+            }
+        }
+
         @Test func `the advice to delete a topic names the cluster`() async throws {
             try await run("restore-exists") { cluster in
                 try await cluster.succeed("topic", "create a")
