@@ -47,7 +47,7 @@ enum TransactionHandlers {
             epoch: body.v3AndBelowProducerEpoch
         )
         broker.coordinate(
-            .add(producer, partitions, clientVersion: 0),
+            .add(producer, partitions, clientVersion: 0, group: broker.newestGroup(of: partitions)),
             of: id,
             for: request
         ) { result in
@@ -157,8 +157,9 @@ enum TransactionHandlers {
         }
         let producer = ProducerIdentity(id: body.producerId, epoch: body.producerEpoch)
         let partition = coordinatorPartition(for: body.groupId, of: count)
+        let partitions: PartitionsByTopic = [topic: [partition]]
         broker.coordinate(
-            .add(producer, [topic: [partition]], clientVersion: 0),
+            .add(producer, partitions, clientVersion: 0, group: broker.newestGroup(of: partitions)),
             of: body.transactionalId,
             for: request
         ) {
@@ -291,6 +292,20 @@ extension Broker {
     ///
     /// A broker without metadata cannot know that. It finds no coordinator, and clients try again.
     var refusesTransactions: Bool { !servesTransactions && metadata.version > 0 }
+
+    /// The highest Raft group of partitions; if it is stored with them, their leaders' questions
+    /// need no record of their own.
+    fileprivate func newestGroup(of partitions: PartitionsByTopic) -> RaftGroupID {
+        var newest: RaftGroupID = 0
+        for (topic, numbers) in partitions {
+            // Partitions get their groups in order.
+            guard let last = numbers.max(), let info = metadata.partition(topic, last) else {
+                continue
+            }
+            newest = max(newest, info.group)
+        }
+        return newest
+    }
 
     /// Has a client's request answered by the coordinator of a transactional id.
     func coordinate(

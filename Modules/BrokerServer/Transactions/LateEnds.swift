@@ -21,7 +21,7 @@ struct LateEnds {
     ) -> Bool {
         guard let trustedSince, let current else { return true }
         switch request {
-        case .add(let producer, _, _) where producer == current.producer:
+        case .add(let producer, _, _, _) where producer == current.producer:
             newest[id] = max(newest[id] ?? trustedSince, trustedSince)
             return true
         case .end(let producer, _, let version) where producer == current.producer:

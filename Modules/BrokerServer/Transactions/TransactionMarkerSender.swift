@@ -1,3 +1,5 @@
+import Model
+
 /// Tells partitions how transactions have ended.
 ///
 /// - Thread: the event loop of the coordinator.
@@ -25,4 +27,6 @@ struct TransactionEnding: Equatable, Sendable {
     let marker: TransactionMarker
     let topic: String
     let partition: Int32
+    /// As in `TransactionMetadata`.
+    var newestGroup: RaftGroupID = 0
 }

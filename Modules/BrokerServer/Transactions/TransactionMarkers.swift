@@ -21,6 +21,9 @@ final class TransactionMarkers: TransactionMarkerSender {
         var attempts = 0
         /// Since when the metadata lack the partition.
         var missingSince: NIODeadline?
+        let begun = NIODeadline.now()
+        /// Whether the last attempt may have gone to a deleted topic of the same name.
+        var isInDoubt = false
 
         init(
             _ ending: TransactionEnding,
@@ -114,6 +117,7 @@ final class TransactionMarkers: TransactionMarkerSender {
             return lookForDeletion(delivery)
         }
         delivery.missingSince = nil
+        delivery.isInDoubt = areMetadataBehind(delivery)
         guard info.group == delivery.group else { return redirect(delivery, to: info.group) }
         guard let leader = broker.leaders.leader(of: info.group)?.node.broker else {
             return fail(delivery, .leaderNotAvailable)
@@ -132,6 +136,17 @@ final class TransactionMarkers: TransactionMarkerSender {
             let error = code.map { KafkaError(code: $0) }
             self?.ended(delivery, error ?? .networkException)
         }
+    }
+
+    /// Whether the transaction has a partition that is newer than this broker's metadata.
+    ///
+    /// The marker is sent all the same, since most names are right. But it is sent again until the
+    /// metadata have come that far, or the controllers have had nothing newer for a while.
+    private func areMetadataBehind(_ delivery: Delivery) -> Bool {
+        let metadata = broker.metadata
+        guard delivery.ending.newestGroup >= metadata.cluster.nextGroupID else { return false }
+        guard let known = metadata.lastCurrent else { return true }
+        return known <= delivery.begun + Self.deletionPause
     }
 
     /// Sends the marker to a new topic of the same name, unless another coordinator has taken over.
@@ -153,6 +168,7 @@ final class TransactionMarkers: TransactionMarkerSender {
         // this one is open there. Without authorization any client can write a newer epoch; if
         // this were tried again, the transactional id would wait for ever.
         guard error == .none || error == .invalidProducerEpoch else { return fail(delivery, error) }
+        guard !delivery.isInDoubt else { return fail(delivery, .unknownTopicOrPartition) }
         delivery.completion()
     }
 

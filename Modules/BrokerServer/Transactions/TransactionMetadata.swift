@@ -74,6 +74,10 @@ struct TransactionMetadata: Equatable, Sendable {
     var clientVersion: Int16 = 0
     /// The user from whose share the id takes its room; nil if that one needed no rights.
     var creator: String?
+    /// The highest Raft group among `partitions`; 0 if none is known.
+    ///
+    /// Metadata from before that group may give one of the names to a deleted topic.
+    var newestGroup: RaftGroupID = 0
 
     /// The highest epoch that a client may get: one more must be left to fence it.
     static let epochMax = Int16.max - 1
@@ -99,6 +103,7 @@ struct TransactionMetadata: Equatable, Sendable {
         var next = self
         next.state = state == .prepareCommit ? .completeCommit : .completeAbort
         next.partitions = [:]
+        next.newestGroup = 0
         next.updated = now
         if nextProducerID >= 0 {
             next.previousProducerID = producer.id

@@ -11,12 +11,13 @@ struct TransactionRecord: Equatable, Sendable {
 /// Turns records of `__transaction_state` into bytes and back.
 ///
 /// - Shape: Kafka's `TransactionLogKey` 0 and `TransactionLogValue` 1, each behind its version.
-///   What Kafka does not store is in headers: `martlet-last-epoch`, 2 bytes, and
-///   `martlet-creator`, a name.
+///   What Kafka does not store is in headers: `martlet-last-epoch`, 2 bytes,
+///   `martlet-creator`, a name, and `martlet-newest-group`, a decimal number.
 enum TransactionRecordCodec {
     private static let valueVersion: Int16 = 1
     private static let lastEpochHeader = Array("martlet-last-epoch".utf8)
     private static let creatorHeader = Array("martlet-creator".utf8)
+    private static let newestGroupHeader = Array("martlet-newest-group".utf8)
 
     /// Puts records into batches of about `bytesMax` at most, or of one record.
     ///
@@ -65,6 +66,7 @@ enum TransactionRecordCodec {
         else { return nil }
         let creator = record.headers.first { $0.key == creatorHeader }?.value
         metadata.creator = creator.map { String(decoding: $0, as: UTF8.self) }
+        metadata.newestGroup = newestGroup(in: record.headers)
         return TransactionRecord(transactionalID: key.transactionalId, metadata: metadata)
     }
 
@@ -77,7 +79,17 @@ enum TransactionRecordCodec {
         if let creator = metadata?.creator {
             headers.append(Record.Header(key: creatorHeader, value: Array(creator.utf8)))
         }
+        if let group = metadata?.newestGroup.rawValue, group > 0 {
+            headers.append(Record.Header(key: newestGroupHeader, value: Array(String(group).utf8)))
+        }
         return headers
+    }
+
+    private static func newestGroup(in headers: [Record.Header]) -> RaftGroupID {
+        guard let value = headers.first(where: { $0.key == newestGroupHeader })?.value,
+            let number = UInt64(String(decoding: value, as: UTF8.self))
+        else { return 0 }
+        return RaftGroupID(rawValue: number)
     }
 
     private static func lastEpoch(in headers: [Record.Header]) -> Int16 {

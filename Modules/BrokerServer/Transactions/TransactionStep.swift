@@ -4,7 +4,8 @@ import Model
 /// What is asked of a transactional id.
 ///
 /// `clientVersion` is a level of `transaction.version`, not the version of a request: from 2 on,
-/// each transaction has an epoch of its own.
+/// each transaction has an epoch of its own. `group` is the highest Raft group of the partitions
+/// that are named; 0 if it is not known.
 enum TransactionRequest: Equatable, Sendable {
     /// A client wants to be the producer from now on.
     ///
@@ -12,9 +13,9 @@ enum TransactionRequest: Equatable, Sendable {
     /// room from the share of `user`; nil if the client needs no rights.
     case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?, user: String? = nil)
     /// The producer is about to write to partitions.
-    case add(ProducerIdentity, PartitionsByTopic, clientVersion: Int16)
+    case add(ProducerIdentity, PartitionsByTopic, clientVersion: Int16, group: RaftGroupID = 0)
     /// Is a partition part of the transaction?
-    case verify(ProducerIdentity, topic: String, partition: Int32)
+    case verify(ProducerIdentity, topic: String, partition: Int32, group: RaftGroupID = 0)
     /// The producer ends its transaction.
     case end(ProducerIdentity, commits: Bool, clientVersion: Int16)
     /// The transaction lasts too long.
@@ -25,10 +26,11 @@ enum TransactionRequest: Equatable, Sendable {
     ///
     /// So a producer that adds many partitions at once costs only a few records.
     func joined(with other: TransactionRequest) -> TransactionRequest? {
-        guard case .add(let producer, let partitions, let version) = self,
-            case .add(producer, let more, version) = other
+        guard case .add(let producer, let partitions, let version, let group) = self,
+            case .add(producer, let more, version, let otherGroup) = other
         else { return nil }
-        return .add(producer, partitions.merging(more) { $0.union($1) }, clientVersion: version)
+        let both = partitions.merging(more) { $0.union($1) }
+        return .add(producer, both, clientVersion: version, group: max(group, otherGroup))
     }
 }
 
@@ -92,13 +94,18 @@ enum TransactionRules {
         guard let current else { return .refuse(.invalidProducerIDMapping) }
         switch request {
         case .initialize: preconditionFailure("is handled above")
-        case .add(let producer, let partitions, let version):
+        case .add(let producer, let partitions, let version, let group):
             if let error = refusal(of: producer, current) { return .refuse(error) }
-            return add(partitions, to: current, version, now)
-        case .verify(let producer, let topic, let partition):
+            return add(partitions, group, to: current, version, now)
+        case .verify(let producer, let topic, let partition, let group):
             if let error = refusal(of: producer, current) { return .refuse(error) }
             let isPart = current.partitions[topic]?.contains(partition) ?? false
-            return isPart ? .accept : .refuse(.transactionAbortable)
+            guard isPart else { return .refuse(.transactionAbortable) }
+            guard group > current.newestGroup else { return .accept }
+            // The name was added for an older topic, or by an older release.
+            var next = current
+            next.newestGroup = group
+            return .write(next, TransactionAnswer())
         case .end(let producer, let commits, let version):
             return version >= 2
                 ? endWithNewEpoch(current, producer, commits, freshID, now)
@@ -185,6 +192,7 @@ enum TransactionRules {
 
     private static func add(
         _ partitions: PartitionsByTopic,
+        _ group: RaftGroupID,
         to current: TransactionMetadata,
         _ version: Int16,
         _ now: Int64
@@ -194,12 +202,13 @@ enum TransactionRules {
             let isKnown = partitions.allSatisfy { topic, numbers in
                 numbers.isSubset(of: current.partitions[topic] ?? [])
             }
-            if isKnown { return .accept }
+            if isKnown, group <= current.newestGroup { return .accept }
         } else {
             next.started = now
         }
         next.state = .ongoing
         next.partitions.merge(partitions.filter { !$0.value.isEmpty }) { $0.union($1) }
+        next.newestGroup = max(current.newestGroup, group)
         // The client has heard of its epoch, so nothing is repeated any more.
         next.previousProducerID = -1
         next.lastEpoch = -1

@@ -2,6 +2,7 @@ import InterBrokerProtocol
 import KafkaProtocol
 import Model
 import NIOCore
+import RaftLog
 
 /// Asks coordinators whether the partitions of one shard belong to their transactions.
 ///
@@ -52,7 +53,8 @@ final class TransactionVerifications: TransactionVerifier {
             producerEpoch: epoch,
             topicName: topic,
             partitionID: PartitionID(partition),
-            addsPartition: addsPartition
+            addsPartition: addsPartition,
+            group: broker.shard.table.partition(topic, partition)?.identity.group
         )
         guard let group = broker.leaders.group(of: transactionalID, in: .transactionState),
             let leader = broker.leaders.leader(of: group)?.node.broker
@@ -101,10 +103,11 @@ extension Broker {
     func verify(_ question: VerifiedPartition, completion: @escaping (KafkaError) -> Void) {
         let producer = ProducerIdentity(id: question.producerID, epoch: question.producerEpoch)
         let (topic, partition) = (question.topicName, question.partitionID.rawValue)
+        let group: RaftGroupID = question.group ?? 0
         let request =
             question.addsPartition
-            ? TransactionRequest.add(producer, [topic: [partition]], clientVersion: 2)
-            : .verify(producer, topic: topic, partition: partition)
+            ? TransactionRequest.add(producer, [topic: [partition]], clientVersion: 2, group: group)
+            : .verify(producer, topic: topic, partition: partition, group: group)
         coordinate(request, of: question.transactionalID) { completion($0.error) }
     }
 }

@@ -260,11 +260,11 @@ extension TransactionsPartition {
 
     /// Whether a request only verifies a stored partition, so that it need not wait for an add.
     private func verifiesStoredPartition(_ job: Job, _ current: TransactionMetadata?) -> Bool {
-        guard case .verify(let producer, let topic, let partition) = job.request,
-            changing[job.id] == true
+        guard case .verify(let producer, let topic, let partition, let group) = job.request,
+            changing[job.id] == true, let current, group <= current.newestGroup
         else { return false }
-        return current?.state == .ongoing && current?.producer == producer
-            && current?.partitions[topic]?.contains(partition) == true
+        return current.state == .ongoing && current.producer == producer
+            && current.partitions[topic]?.contains(partition) == true
     }
 
     private func fetchProducerID(for job: Job) {
@@ -390,7 +390,8 @@ extension TransactionsPartition {
                     transactionalID: id,
                     marker: marker,
                     topic: topic,
-                    partition: number
+                    partition: number,
+                    newestGroup: metadata.newestGroup
                 )
                 surroundings.markers.end(
                     ending,

@@ -81,6 +81,8 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
     public var partitionID: PartitionID
     /// Whether the coordinator is to add the partition, or only check that it has been added.
     public var addsPartition: Bool
+    /// The partition's Raft group; older brokers do not tell it.
+    public var group: RaftGroupID?
 
     /// Makes a value from its fields.
     public init(
@@ -89,7 +91,8 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
         producerEpoch: Int16,
         topicName: String,
         partitionID: PartitionID,
-        addsPartition: Bool
+        addsPartition: Bool,
+        group: RaftGroupID? = nil
     ) {
         self.transactionalID = transactionalID
         self.producerID = producerID
@@ -97,6 +100,7 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
         self.topicName = topicName
         self.partitionID = partitionID
         self.addsPartition = addsPartition
+        self.group = group
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -106,6 +110,7 @@ public struct VerifiedPartition: Codable, Equatable, Sendable {
         case topicName = "topic_name"
         case partitionID = "partition_id"
         case addsPartition = "adds"
+        case group
     }
 }
 

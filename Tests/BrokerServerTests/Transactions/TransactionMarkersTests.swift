@@ -71,7 +71,12 @@ import Testing
             manual.broker.apply(try MetadataUpdate(push))
         }
 
-        func end(_ topic: String = "far", producer: Int64 = 7, partition: Int32 = 0) {
+        func end(
+            _ topic: String = "far",
+            producer: Int64 = 7,
+            partition: Int32 = 0,
+            newestGroup: RaftGroupID = 0
+        ) {
             let marker = TransactionMarker(
                 producerID: producer,
                 producerEpoch: 2,
@@ -83,7 +88,8 @@ import Testing
                 transactionalID: "x",
                 marker: marker,
                 topic: topic,
-                partition: partition
+                partition: partition,
+                newestGroup: newestGroup
             )
             manual.broker.markers.end(ending) {
                 self.isWanted
@@ -395,6 +401,40 @@ import Testing
         stage.pass(.seconds(30))
         #expect(stage.told == [7] && stage.others.calls.isEmpty)
         stage.manual.close()
+    }
+
+    @Test func `an end in a topic that may be an old one of its name does not count`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        let new = stage.manual.broker.metadata.cluster.nextGroupID
+        stage.end(newestGroup: new)
+        stage.manual.settle()
+        // The metadata come while the marker is on its way to the old topic.
+        let old = try #require(stage.manual.broker.metadata.topic(named: "far"))
+        stage.manual.controller.commit(.deleteTopic(old.topicID))
+        stage.manual.controller.place("far", on: [2])
+        try stage.lead(by: 2, term: 1)
+        try #require(stage.others.calls.first).answer([0])
+        #expect(stage.told.isEmpty)
+        stage.pass(.seconds(10))
+        let call = try #require(stage.others.calls.last)
+        try #require(call.markers.map(\.group) == [new])
+        call.answer([0])
+        #expect(stage.told == [7])
+    }
+
+    @Test func `an end does not wait for a group that the controllers do not know`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        stage.end(newestGroup: 9_999)
+        stage.manual.settle()
+        stage.others.calls.last?.answer([0])
+        #expect(stage.told.isEmpty)
+        stage.manual.broker.metadataWasCurrent(at: .now() + .seconds(60))
+        stage.pass(.seconds(10))
+        try #require(stage.others.calls.count == 2)
+        stage.others.calls[1].answer([0])
+        #expect(stage.told == [7])
     }
 
     @Test func `only a coordinator that still leads tells a new topic of the same name`() throws {

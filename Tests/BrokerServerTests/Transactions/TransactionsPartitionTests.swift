@@ -92,6 +92,28 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func `the next coordinator knows that a name has gone to a newer topic`(adds: Bool) {
+        let old = TransactionsPartitionDriver()
+        old.log.lead(term: 1)
+        let producer = old.begin()
+        let count = old.log.committed.count
+        let groups: [RaftGroupID] = [1_005, 1_005, 1_001]
+        for group in groups {
+            let add = TransactionRequest.add(producer, ["t": [0]], clientVersion: 2, group: group)
+            let verify = TransactionRequest.verify(producer, topic: "t", partition: 0, group: group)
+            #expect(old.perform(adds ? add : verify).value?.error == KafkaError.none)
+        }
+        #expect(old.log.committed.count == count + 1, "only a newer group costs a record")
+
+        let new = TransactionsPartitionDriver(replaying: old.log.committed)
+        new.log.lead(term: 2)
+        _ = new.end(producer)
+        #expect(new.markers.sent.map(\.ending.newestGroup) == [groups[0], groups[0]])
+        new.markers.commitAll()
+        #expect(new.table.store["x"]?.newestGroup.rawValue == 0)
+    }
+
     @Test func `a coordinator that is cut off does not vouch for a transaction`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
