@@ -65,14 +65,18 @@ public struct LeaderTable: Equatable, Sendable {
 
     /// Whether a joining replica is given up for the earlier one, whose directory has come back.
     ///
-    /// Not once it has its vote: its broker then runs it instead of the earlier one.
+    /// Not once it has its vote: its broker then runs it instead of the earlier one. One that has
+    /// started may have a vote until a leader says otherwise, and a new controller leader has heard
+    /// none. If its broker runs the earlier one, it reports this one as damaged, which needs no
+    /// leader.
     public func givesWay(
         _ joining: ReplicaInfo,
         in info: PartitionInfo,
         on broker: BrokerInfo
     ) -> Bool {
-        info.predecessor(of: joining, on: broker) != nil
-            && !voters(of: info).contains { $0.node == joining.node }
+        guard info.predecessor(of: joining, on: broker) != nil else { return false }
+        if joining.isStarted, leader(of: info.group) == nil { return false }
+        return !voters(of: info).contains { $0.node == joining.node }
     }
 
     /// Whether a group's last leader has stepped down, and no successor is known.

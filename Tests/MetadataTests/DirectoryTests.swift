@@ -180,6 +180,21 @@ private struct Disks {
         #expect(!leaders.givesWay(successor, in: info, on: broker))
     }
 
+    @Test func `a successor that has started stays until a leader has reported`() throws {
+        var disks = Disks()
+        try disks.createPartition()
+        disks.register(11, more: [12], missing: [1])
+        disks.replace(node(1))
+        disks.cluster.apply(.replicasStarted([.init(group: group, node: node(1, 2))]))
+        disks.register(11, more: [12, 1])
+        let (info, broker) = (try disks.info, try disks.broker)
+        let successor = try #require(info.replica(node(1, 2)))
+        var leaders = LeaderTable()
+        #expect(!leaders.givesWay(successor, in: info, on: broker))
+        leaders.take(LeaderReport(group: group, term: 2, node: node(3)))
+        #expect(leaders.givesWay(successor, in: info, on: broker))
+    }
+
     @Test func `a move leaves a replica on its missing disk`() throws {
         var disks = Disks()
         try disks.createPartition()
