@@ -17,7 +17,9 @@ struct Restore: ToolCommand {
             topics are created with their settings, and get their records with keys, headers and \
             times. A topic that exists is never written to: delete it first, or choose another \
             name with --as. The cluster need not be the one of the backup. A topic whose restore \
-            was interrupted is not whole, and may take larger records than it should: delete it.
+            was interrupted is not whole, and may take larger records than it should: delete it. \
+            While the quota controller_mutation_rate is used up, each topic waits as long as \
+            --timeout says.
 
             Records have the offsets that they had if the backup begins at offset 0 and has no \
             gaps. Consumer groups go on with the same records in any case. With --as they are left \

@@ -194,6 +194,13 @@ final class TopicRestore: Sendable {
                     + "restore it --as NAME."
             )
         }
+        if case .refused(.throttlingQuotaExceeded, _)? = outcome?.error {
+            throw ToolFailure(
+                .refused,
+                "topic '\(name)' is still to be restored: controller_mutation_rate is used up",
+                advice: "Restore it, and those that were not begun, with a longer --timeout."
+            )
+        }
         if let error = outcome?.error {
             Terminal.say("martlet restore: cannot create topic '\(name)'")
             throw error

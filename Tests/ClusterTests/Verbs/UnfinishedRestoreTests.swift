@@ -67,6 +67,17 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a quota that outlasts the timeout is named with the way on`() async throws {
+            try await run("restore-long-quota") { cluster in
+                let limit = "--limit controller_mutation_rate=0.001"
+                try await cluster.succeed("cluster", "quota --client-id martlet-restore \(limit)")
+                let restore = try await cluster.attempt("restore", "files --timeout 5")
+                #expect(restore.exit == .status(1), "\(restore.report)")
+                #expect(restore.errors.contains("'b' is still to be restored"), "\(restore.report)")
+                #expect(restore.errors.contains("a longer --timeout"), "\(restore.report)")
+            }
+        }
+
         @Test func `the advice to delete a topic names the cluster`() async throws {
             try await run("restore-exists") { cluster in
                 try await cluster.succeed("topic", "create a")
