@@ -136,7 +136,8 @@ private struct GroupVerifier {
     /// damaged, those around it serve as well.
     private mutating func checkFirstState() {
         let (view, start) = (group.reader.view, group.start.index)
-        guard start > 0 else { return }
+        // A snapshot at that place has the state, too, and is verified by itself.
+        guard start > 0, view.snapshot?.point != view.start else { return }
         let files = StatePointFiles(
             directory: view.directory,
             identity: group.identity,

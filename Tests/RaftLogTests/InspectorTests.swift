@@ -167,6 +167,25 @@ import Testing
         #expect(found.entryCount == 22)
     }
 
+    @Test func `a damaged state is no problem beside a whole snapshot of its place`() throws {
+        let harness = try Harness()
+        let log = try harness.create(1001)
+        try harness.submit([RecoveryTests.install(log, at: 50, term: 2)])
+        try harness.close()
+        let inspector = try Self.open(harness)
+        let group = try #require(inspector.group(1001))
+        let directory = group.reader.view.directory
+        let states = StatePointFiles(
+            directory: directory,
+            identity: group.identity,
+            files: harness.files
+        )
+        try states.write([1, 2, 3], at: 50)
+        #expect(inspector.verify(group).problems == [])
+        #expect(harness.files.flipBit(of: directory + "/" + SnapshotFile.name(50), at: 3))
+        #expect(!inspector.verify(group).problems.isEmpty)
+    }
+
     @Test func `a hole in the write-ahead log is a problem of the directory`() throws {
         let harness = try Harness()
         let log = try Self.fill(harness, count: 3)
