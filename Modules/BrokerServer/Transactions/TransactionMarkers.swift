@@ -21,7 +21,6 @@ final class TransactionMarkers: TransactionMarkerSender {
         var attempts = 0
         /// Since when the metadata lack the partition.
         var missingSince: NIODeadline?
-        let begun = NIODeadline.now()
         /// Whether the last attempt may have gone to a deleted topic of the same name.
         var isInDoubt = false
 
@@ -141,12 +140,10 @@ final class TransactionMarkers: TransactionMarkerSender {
     /// Whether the transaction has a partition that is newer than this broker's metadata.
     ///
     /// The marker is sent all the same, since most names are right. But it is sent again until the
-    /// metadata have come that far, or the controllers have had nothing newer for a while.
+    /// metadata have come that far. Controllers that have nothing newer prove nothing: they run on
+    /// an older copy of their data, and their recovery brings the partition back.
     private func areMetadataBehind(_ delivery: Delivery) -> Bool {
-        let metadata = broker.metadata
-        guard delivery.ending.newestGroup >= metadata.cluster.nextGroupID else { return false }
-        guard let known = metadata.lastCurrent else { return true }
-        return known <= delivery.begun + Self.deletionPause
+        delivery.ending.newestGroup >= broker.metadata.cluster.nextGroupID
     }
 
     /// Sends the marker to a new topic of the same name, unless another coordinator has taken over.
@@ -189,6 +186,7 @@ final class TransactionMarkers: TransactionMarkerSender {
     /// start. So the topic counts as deleted only if it is still missing when the controllers say,
     /// at least `deletionPause` later, that these metadata are current.
     private func lookForDeletion(_ delivery: Delivery) {
+        guard !areMetadataBehind(delivery) else { return fail(delivery, .unknownTopicOrPartition) }
         let since = delivery.missingSince ?? .now()
         delivery.missingSince = since
         if let known = broker.metadata.lastCurrent, known > since + Self.deletionPause {

@@ -423,17 +423,21 @@ import Testing
         #expect(stage.told == [7])
     }
 
-    @Test func `an end does not wait for a group that the controllers do not know`() throws {
+    @Test(arguments: ["far", "gone"])
+    func `an end waits for a group that the controllers have forgotten`(topic: String) throws {
         let stage = try Stage()
         defer { stage.manual.close() }
-        stage.end(newestGroup: 9_999)
+        stage.end(topic, newestGroup: stage.manual.broker.metadata.cluster.nextGroupID)
         stage.manual.settle()
         stage.others.calls.last?.answer([0])
-        #expect(stage.told.isEmpty)
         stage.manual.broker.metadataWasCurrent(at: .now() + .seconds(60))
         stage.pass(.seconds(10))
-        try #require(stage.others.calls.count == 2)
-        stage.others.calls[1].answer([0])
+        stage.others.calls.last?.answer([0])
+        #expect(stage.told.isEmpty)
+        // The metadata get beyond that group, as they do in a recovery.
+        stage.manual.controller.place("other", on: [2])
+        stage.pass(.seconds(10))
+        stage.others.calls.last?.answer([0])
         #expect(stage.told == [7])
     }
 
