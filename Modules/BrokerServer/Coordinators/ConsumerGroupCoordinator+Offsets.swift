@@ -134,11 +134,16 @@ extension ConsumerGroupCoordinator {
                     mustBeStable && committed?.isPending(topic.topic, partition) == true
                 let found = isUnstable ? nil : committed?[topic.topic, partition]
                 var result = Topic.OffsetFetchResponsePartitions()
-                if isUnstable { result.errorCode = KafkaError.unstableOffsetCommit.rawValue }
                 result.partitionIndex = partition
                 result.committedOffset = found?.offset ?? -1
                 result.committedLeaderEpoch = found?.leaderEpoch ?? -1
                 result.metadata = found?.metadata ?? ""
+                if isUnstable {
+                    result.errorCode = KafkaError.unstableOffsetCommit.rawValue
+                    // Kafka says -1. If its assignment has changed meanwhile, librdkafka takes that
+                    // for "nothing is committed". This is its number for "ask the coordinator".
+                    result.committedOffset = -1_000
+                }
                 return result
             }
             return one

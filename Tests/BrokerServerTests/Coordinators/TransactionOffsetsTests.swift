@@ -107,7 +107,7 @@ struct TransactionOffsetsTests {
             }
             return found
         }
-        #expect(fetch(mustBeStable: true) == ["-1 88", "11 0"])
+        #expect(fetch(mustBeStable: true) == ["-1000 88", "11 0"])
         #expect(fetch(mustBeStable: false) == ["10 0", "11 0"])
         let marker = TransactionMarker(
             producerID: 40,
