@@ -142,7 +142,7 @@ extension ToolCommand {
 
 extension KafkaClientError {
     /// What a person may do about it.
-    fileprivate var advice: String? {
+    public var advice: String? {
         switch self {
         case .unreachable:
             "Is a broker running there? Name another with --bootstrap HOST:PORT or --context NAME."
@@ -168,7 +168,7 @@ extension KafkaClientError {
             "An administrator can allow it: "
                 + "martlet acl allow --context ADMIN USER --transactional-id ID"
         case .refused(.topicAlreadyExists, _):
-            "Delete it first (martlet topic delete), or keep it (topic create --if-not-exists)."
+            "Delete it (martlet topic delete NAME), or keep it (topic create --if-not-exists)."
         case .refused(.invalidConfig, let message?) where message.hasPrefix("Unknown topic config"):
             "`martlet topic describe NAME --defaults` lists all."
         case .refused(.invalidConfig, let message?) where message.contains("of milliseconds"):

@@ -229,6 +229,11 @@ private final class Losses: Sendable {
         if case .refused(.messageTooLarge, _) = first, state.count > 1 {
             advice += " The limit counts for a whole batch: a smaller --batch-size may help."
         }
+        switch first {
+        case .refused(.topicAuthorizationFailed, _), .refused(.clusterAuthorizationFailed, _):
+            advice += " The user needs the right to write to the topic. \(first.advice ?? "")"
+        default: break
+        }
         if case .refused(.coordinatorNotAvailable, _) = first {
             advice += """
                  The brokers that were asked have no producer id left, and need a controller for \

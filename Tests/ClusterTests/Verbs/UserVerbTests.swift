@@ -286,5 +286,20 @@ extension ClusterTests {
                 #expect(again.exit == .status(1), "\(again.report)")
             }
         }
+
+        @Test func `produce names the right that its user lacks`() async throws {
+            try await TestCluster.run("produce-right", Self.oneBroker) { cluster in
+                try await cluster.succeed("topic", "create a --partitions 1")
+                _ = try await Self.run(cluster, "acl", "allow", "ANONYMOUS", "--read", "a")
+                let broker = cluster.broker(1)
+                #expect(try await broker.stop() == .status(0))
+                try broker.addSetting("authorization: true\nsuper_users: [\"User:admin\"]")
+                try broker.start()
+                try await broker.waitUntilReady()
+                let refused = try await cluster.attempt("produce", "a", input: "x\n")
+                #expect(refused.exit == .status(1), "\(refused.report)")
+                #expect(refused.errors.contains("the right to write"), "\(refused.report)")
+            }
+        }
     }
 }
