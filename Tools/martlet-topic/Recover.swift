@@ -312,8 +312,8 @@ struct Recover: ToolCommand {
     ) {
         var table = TextTable(["\(partition)", "end offset"], rightAligned: [1])
         // A broker that fills its copy again also answers for the one that it has lost.
-        let holders = Set(copies.filter { $0.end != nil }.map(\.broker))
-        for copy in copies where copy.end != nil || !holders.contains(copy.broker) {
+        var named = Set(copies.filter { $0.end != nil }.map(\.broker))
+        for copy in copies where copy.end != nil || named.insert(copy.broker).inserted {
             let end = copy.end.map { $0 == 0 ? "(empty)" : String($0) }
             table.add(["broker \(copy.broker)", end ?? "(\(absence(of: copy, brokers)))"])
         }
