@@ -106,7 +106,10 @@ class Batch:
     def __init__(self, consumer, source):
         self.consumer = consumer
         self.messages = []
-        consumer.subscribe([source], on_revoke=self.forget, on_lost=self.forget)
+        # An assignment can follow another without a revocation, and begins at what is committed.
+        consumer.subscribe(
+            [source], on_assign=self.forget, on_revoke=self.forget, on_lost=self.forget
+        )
 
     def forget(self, *_):
         """Whoever gets the partitions next reads these again."""
