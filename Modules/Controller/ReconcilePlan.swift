@@ -102,7 +102,11 @@ struct ReconcilePlan: Equatable {
             let isHosted = report?.hosted.holds(reference) ?? false
             if isHosted { foundCounts[broker.id, default: 0] += 1 }
             let isDamaged = isHosted && report?.suspects.holds(reference) == true
-            if isDamaged || isLost(replica, info, on: broker, metadata) {
+            // A successor that its broker may run does not give way, whatever a leader reports:
+            // one with old metadata names no voters.
+            let mayRun = isHosted || (report == nil && replica.isStarted)
+            let isKept = mayRun && broker.has(replica.directoryID)
+            if isDamaged || (!isKept && isLost(replica, info, on: broker, metadata)) {
                 if isDesired { lost.append(reference) }
             } else if !broker.has(replica.directoryID) {
                 continue

@@ -138,6 +138,23 @@ import Testing
         #expect(world.brokers[2].starts == 2)
     }
 
+    @Test func `a successor that its broker runs stays when the disk comes back`() async throws {
+        let world = try await started()
+        _ = try await loseDirectory(world)
+        try await waitInVain(world)
+        try await world.settle {
+            !replaced(world).isEmpty && world.metadata.startedReplicas(on: 2).count == 2
+        }
+        // A leader whose metadata lack the move says nothing of the successor's vote.
+        let report = LeaderReport(group: 1002, term: 7, node: NodeID(owner: 1, incarnation: 1))
+        let request = ReportLeadersRequest(session: session(1), leaders: [report])
+        _ = try await world.controller.reportLeaders(request, of: 1)
+        try await findDirectory(world, [:])
+        try await waitInVain(world)
+        #expect(replaced(world).count == 1)
+        #expect(world.brokers[2].groups[1002] == NodeID(owner: 2, incarnation: 2))
+    }
+
     @Test func `the only copy of a partition is waited for, and a deletion too`() async throws {
         let world = try await started()
         _ = try await world.createTopic("alone", partitions: 6, replicas: 1)
