@@ -130,20 +130,15 @@ extension ConsumerGroupCoordinator {
             var one = Topic()
             one.name = topic.topic
             one.partitions = topic.partitions.map { partition in
-                let isUnstable =
-                    mustBeStable && committed?.isPending(topic.topic, partition) == true
-                let found = isUnstable ? nil : committed?[topic.topic, partition]
+                if mustBeStable, committed?.isPending(topic.topic, partition) == true {
+                    return Topic.OffsetFetchResponsePartitions(unstable: partition)
+                }
+                let found = committed?[topic.topic, partition]
                 var result = Topic.OffsetFetchResponsePartitions()
                 result.partitionIndex = partition
                 result.committedOffset = found?.offset ?? -1
                 result.committedLeaderEpoch = found?.leaderEpoch ?? -1
                 result.metadata = found?.metadata ?? ""
-                if isUnstable {
-                    result.errorCode = KafkaError.unstableOffsetCommit.rawValue
-                    // Kafka says -1. If its assignment has changed meanwhile, librdkafka takes that
-                    // for "nothing is committed". This is its number for "ask the coordinator".
-                    result.committedOffset = -1_000
-                }
                 return result
             }
             return one

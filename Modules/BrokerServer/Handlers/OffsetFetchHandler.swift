@@ -35,10 +35,11 @@ enum OffsetFetchHandler {
                     mustBeStable: body.requireStable,
                     answer: answer
                 )
-            } then: { response in
+            } then: { [visible] response in
                 var response = response
                 dropEpochsAhead(in: &response, broker)
                 if response.errorCode == 0 { response.topics += refused }
+                if body.requireStable { response.askToRetry(visible) }
                 pending.settle(place, response)
             }
         }
@@ -99,6 +100,23 @@ extension OffsetFetchResponse.OffsetFetchResponseGroup {
         return visible
     }
 
+    /// Beside an error that means "ask the coordinator again", calls each partition unstable.
+    ///
+    /// Kafka lists no partitions there. librdkafka then never asks again, and reads nothing of them
+    /// (its issue 5586). It does ask again for unstable ones. Other clients go by the group's error.
+    mutating func askToRetry(_ request: OffsetFetchRequest.OffsetFetchRequestGroup) {
+        let errors: [KafkaError] = [
+            .notCoordinator, .coordinatorNotAvailable, .coordinatorLoadInProgress,
+        ]
+        guard errors.contains(where: { $0.rawValue == errorCode }) else { return }
+        topics = (request.topics ?? []).map { topic in
+            var one = OffsetFetchResponseTopics()
+            one.name = topic.name
+            one.partitions = topic.partitionIndexes.map { .init(unstable: $0) }
+            return one
+        }
+    }
+
     fileprivate init(refusing group: String) {
         self.init()
         groupId = group
@@ -120,6 +138,22 @@ extension OffsetFetchResponse.OffsetFetchResponseGroup.OffsetFetchResponseTopics
             one.errorCode = KafkaError.topicAuthorizationFailed.rawValue
             return one
         }
+    }
+}
+
+extension OffsetFetchResponse.OffsetFetchResponseGroup.OffsetFetchResponseTopics
+    .OffsetFetchResponsePartitions
+{
+    /// The answer for a partition whose offset cannot be told yet.
+    init(unstable partition: Int32) {
+        self.init()
+        partitionIndex = partition
+        // Kafka says -1. If its assignment has changed meanwhile, librdkafka takes that for
+        // "nothing is committed". This is its number for "ask the coordinator".
+        committedOffset = -1_000
+        committedLeaderEpoch = -1
+        metadata = ""
+        errorCode = KafkaError.unstableOffsetCommit.rawValue
     }
 }
 

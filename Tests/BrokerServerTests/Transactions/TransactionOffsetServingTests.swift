@@ -65,6 +65,28 @@ import Testing
         _ = try await client.call(.findCoordinator, 4, request, FindCoordinatorResponse.self)
     }
 
+    @Test(arguments: [7, 9] as [Int16], [true, false])
+    func `a broker that is not the coordinator calls the offsets unstable`(
+        version: Int16,
+        requireStable: Bool
+    ) async throws {
+        let broker = try await TestBroker.start()
+        let client = try await broker.client()
+        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+        (topic.name, topic.partitionIndexes) = ("t", [0, 4])
+        var request = OffsetFetchRequest()
+        (request.groupId, request.topics, request.requireStable) = ("g", [topic], requireStable)
+        request.groups = request.groups(in: 7)
+        let answer = try await client.call(.offsetFetch, version, request, OffsetFetchResponse.self)
+        #expect(answer.groups.first?.errorCode ?? answer.errorCode != 0)
+        let old = answer.topics.flatMap(\.partitions).map { ($0.errorCode, $0.committedOffset) }
+        let new = answer.groups.flatMap(\.topics).flatMap(\.partitions)
+        let found = old + new.map { ($0.errorCode, $0.committedOffset) }
+        #expect(found.count == (requireStable ? 2 : 0))
+        #expect(found.allSatisfy { $0 == (KafkaError.unstableOffsetCommit.rawValue, -1_000) })
+        try await broker.stop()
+    }
+
     @Test(arguments: [1, 3])
     func `a group goes on where the transaction has committed`(shards: Int) async throws {
         let broker = try await TestBroker.start(shards: shards)
