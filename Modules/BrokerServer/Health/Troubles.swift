@@ -45,6 +45,8 @@ enum Trouble: Equatable, Sendable {
     case stalledCopy(topic: String, partition: Int32)
     /// The new copy of a partition that is led here has not answered for a minute.
     case stalledMove(topic: String, partition: Int32, broker: BrokerID)
+    /// A transaction cannot end: it has a partition that the controllers have forgotten.
+    case stalledTransaction
     /// A copy has had other members than the metadata for a minute, while no replicas move.
     case otherMembers(topic: String, partition: Int32)
     /// Groups or transactions need this topic, and the brokers cannot hold its copies.
@@ -70,6 +72,7 @@ enum Trouble: Equatable, Sendable {
         case lostRecords = "lost_records"
         case stalledCopy = "stalled_copy"
         case stalledMove = "stalled_move"
+        case stalledTransaction = "stalled_transaction"
         case otherMembers = "other_members"
         case internalTopic = "internal_topic"
         case refusedSettings = "refused_settings"
@@ -96,6 +99,7 @@ enum Trouble: Equatable, Sendable {
         case .lostRecords: .lostRecords
         case .stalledCopy: .stalledCopy
         case .stalledMove: .stalledMove
+        case .stalledTransaction: .stalledTransaction
         case .otherMembers: .otherMembers
         case .internalTopic: .internalTopic
         case .refusedSettings: .refusedSettings
@@ -143,12 +147,19 @@ enum Trouble: Equatable, Sendable {
         case .stalledMove(let topic, let number, let broker):
             "a move waits: the new copy of \(topic)-\(number) on broker \(broker) does not "
                 + "answer here"
+        case .stalledTransaction:
+            "a transaction cannot end, because the controllers have forgotten one of its topics"
         case .otherMembers(let topic, let number):
             "its copy of \(topic)-\(number) knows other members than the controllers"
         case .internalTopic(let name): "clients wait for \(name), which cannot be created"
         case .refusedSettings: "its settings file was refused at the last reload"
         }
     }
+
+    private static let olderControllersAdvice =
+        "They seem to run on an older copy of their data. Change no topics now. Stop all "
+        + "controllers, move their data directories away, and begin again from what the "
+        + "brokers know: martlet cluster recover-controllers"
 
     /// What an operator does about it.
     var advice: String {
@@ -181,10 +192,10 @@ enum Trouble: Equatable, Sendable {
             "Its log grows meanwhile. The broker's journal says why; a cleaning needs free room "
                 + "on the disk."
         case .certificates: CertificateReport.renewalAdvice
-        case .olderControllers:
-            "They seem to run on an older copy of their data. Change no topics now. Stop all "
-                + "controllers, move their data directories away, and begin again from what the "
-                + "brokers know: martlet cluster recover-controllers"
+        case .olderControllers: Self.olderControllersAdvice
+        case .stalledTransaction:
+            Self.olderControllersAdvice + ". Until then martlet txn list shows the transaction "
+                + "in PrepareCommit or PrepareAbort."
         case .staleMetadata:
             "It goes on with the topics, users and access rules that it knows. Unless its journal "
                 + "says that it cannot understand the metadata, look at the network from the "

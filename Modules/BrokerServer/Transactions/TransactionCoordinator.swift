@@ -179,14 +179,14 @@ extension BrokerLogLines {
 
     static func transactionNotEnded(
         _ ending: TransactionEnding,
-        _ error: KafkaError,
+        _ reason: String,
         _ logger: Logger
     ) {
         logger.warning(
             """
             Partition \(ending.topic)-\(ending.partition) has not ended the transaction of \
             \(quoted(ending.transactionalID)), producer \(ending.marker.producerID), yet: \
-            \(error). It is asked again until it has; committed readers see nothing behind it \
+            \(reason). It is asked again until it has; committed readers see nothing behind it \
             before that
             """,
             metadata: [

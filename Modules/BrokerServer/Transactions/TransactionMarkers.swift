@@ -146,6 +146,14 @@ final class TransactionMarkers: TransactionMarkerSender {
         delivery.ending.newestGroup >= broker.metadata.cluster.nextGroupID
     }
 
+    /// Whether the controllers have just said that they have nothing newer than such metadata.
+    private func haveControllersForgotten(_ delivery: Delivery) -> Bool {
+        guard areMetadataBehind(delivery), let time = broker.metadata.lastCurrent else {
+            return false
+        }
+        return time + Self.pauses.last > .now()
+    }
+
     /// Sends the marker to a new topic of the same name, unless another coordinator has taken over.
     ///
     /// That one may have completed the transaction while there was no such topic. The new topic has
@@ -173,7 +181,13 @@ final class TransactionMarkers: TransactionMarkerSender {
         let pause = Self.pauses.first.nanoseconds << min(delivery.attempts, 10)
         delivery.attempts += 1
         if delivery.attempts == Self.attemptsLogged {
-            BrokerLogLines.transactionNotEnded(delivery.ending, error, broker.logger)
+            let reason =
+                areMetadataBehind(delivery)
+                ? "this broker's metadata lack a topic of that transaction" : "\(error)"
+            BrokerLogLines.transactionNotEnded(delivery.ending, reason, broker.logger)
+        }
+        if delivery.attempts >= Self.attemptsLogged, haveControllersForgotten(delivery) {
+            broker.shard.shared.limits.troubles.note(.stalledTransaction)
         }
         let time = NIODeadline.now() + .nanoseconds(min(pause, Self.pauses.last.nanoseconds))
         failed.append((delivery, time))

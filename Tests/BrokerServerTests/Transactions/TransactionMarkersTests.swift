@@ -441,6 +441,18 @@ import Testing
         #expect(stage.told == [7])
     }
 
+    @Test func `a long wait for a group that the controllers have forgotten is reported`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        let broker = stage.manual.broker
+        stage.end("gone", newestGroup: broker.metadata.cluster.nextGroupID)
+        for _ in 0..<20 { stage.pass(.seconds(10)) }
+        #expect(broker.shard.shared.limits.troubles.current().isEmpty, "no controller has answered")
+        broker.metadataWasCurrent(at: .now() + .minutes(10))
+        stage.pass(.seconds(10))
+        #expect(broker.shard.shared.limits.troubles.current() == [.stalledTransaction])
+    }
+
     @Test func `only a coordinator that still leads tells a new topic of the same name`() throws {
         let stage = try Stage()
         stage.hasMajority = false
