@@ -83,6 +83,7 @@ public final class Broker {
     var recorder: ActivityRecorder?
     /// Only used on the first shard.
     var leaderPoll = LeaderPoll()
+    var settingsPoll = SettingsPoll()
     /// Limits the log lines about refused requests.
     var clientLines = LineBudget<ApiKey>()
 
@@ -238,7 +239,10 @@ public final class Broker {
         if ticks % 10 == 0, shard.hearsControllers, producerIDs.controllersAreOlder == false {
             producerIDs.keep(atLeast: options.spareProducerIDs, at: now)
         }
-        if ticks % 10 == 0, others.number == 0 { pollLeaders() }
+        if ticks % 10 == 0, others.number == 0 {
+            pollLeaders()
+            pollSettings()
+        }
         markers.tick(at: now)
         verifications.tick()
         shareOffsets.tick()

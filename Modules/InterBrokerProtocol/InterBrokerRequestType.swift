@@ -68,6 +68,8 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
     case writeRecords = 1032
     /// Ask a broker which partitions it leads.
     case listLeaders = 1033
+    /// Ask a broker how new the settings are that it knows.
+    case getSettingsVersion = 1034
     /// Ask partitions how far share groups have come, or have them change that.
     case shareOffsets = 1050
 
@@ -108,6 +110,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
         case .verifyTransactions: "VerifyTransactions"
         case .writeRecords: "WriteRecords"
         case .listLeaders: "ListLeaders"
+        case .getSettingsVersion: "GetSettingsVersion"
         }
     }
 
@@ -127,7 +130,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
             .stopPartitionRaftGroup, .registerBroker, .allocateProducerIDs, .raftStream,
             .addController, .removeController, .describeControllers, .controlledShutdown,
             .updateFeatures, .recoverReplica, .recoverPartition, .releaseBroker,
-            .balanceCluster, .describeChanges, .listLeaders:
+            .balanceCluster, .describeChanges, .listLeaders, .getSettingsVersion:
             64 << 10
         }
     }
@@ -179,7 +182,7 @@ public enum InterBrokerRequestType: Int32, CaseIterable, Sendable {
             sender == .broker && receiver == .controller
         case .raftStream: sender == receiver
         case .shareOffsets, .writeTransactionMarkers, .verifyTransactions, .writeRecords,
-            .listLeaders:
+            .listLeaders, .getSettingsVersion:
             sender == .broker && receiver == .broker
         }
     }

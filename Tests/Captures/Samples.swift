@@ -212,6 +212,7 @@ package enum Samples {
         ]),
         WriteRecordsRequest(group: 1001, batch: [1, 2, 3]),
         ListLeadersRequest(digest: "17"),
+        GetSettingsVersionRequest(),
         ShareOffsetsRequest(questions: [
             ShareOffsetQuestion(group: 1001, shareGroup: "g", action: .alter, offset: 7)
         ]),

@@ -326,7 +326,7 @@ import Testing
                 .map(\.rawValue)
         }
         #expect(allowed(.controller, .broker) == [1000, 1003, 1004, 1008, 1022])
-        #expect(allowed(.broker, .broker) == [1000, 1014, 1016, 1031, 1032, 1033, 1050])
+        #expect(allowed(.broker, .broker) == [1000, 1014, 1016, 1031, 1032, 1033, 1034, 1050])
         #expect(allowed(.controller, .controller) == [1000, 1001, 1002, 1014, 1020])
         #expect(
             allowed(.broker, .controller)

@@ -26,6 +26,8 @@ final class MetadataCache {
     private(set) var isConfirmed = false
     /// When the controllers last had nothing newer than this copy, as far as this broker has heard.
     var lastCurrent: NIODeadline?
+    /// No setting of a topic, a group or the brokers has changed after this version.
+    private(set) var settingsVersion: MetadataVersion = 0
     /// Brokers that lead partitions with a replica here, though the controllers do not hear them.
     var heard: Set<BrokerID> = []
     /// The same, as the other shards have said.
@@ -74,6 +76,7 @@ final class MetadataCache {
     func restore(_ known: ClusterMetadata) {
         precondition(version == 0, "the controllers have been heard already")
         cluster = known
+        settingsVersion = known.version
         noteBrokers()
     }
 
@@ -132,6 +135,7 @@ final class MetadataCache {
             change.frames.append(.command(text, at: version, after: cluster.version))
             let effects = cluster.apply(command, at: version)
             for effect in effects { change.noteSettings(effect) }
+            if effects.contains(where: \.changesSettings) { settingsVersion = version }
             for case .userRemoved(let name) in effects { change.deletedUsers.insert(name) }
             for case .topicDeleted(let topic) in effects {
                 forgetLeaders(of: topic)
@@ -147,11 +151,21 @@ final class MetadataCache {
         let deleted = cluster.topics.filter { full.topic($0.topicID) == nil }
         for topic in deleted { forgetLeaders(of: topic) }
         cluster = full
+        settingsVersion = full.version
         return deleted.map(\.name.text)
     }
 
     private func forgetLeaders(of topic: TopicInfo) {
         for partition in topic.partitions { leaders.forget(partition.group) }
+    }
+}
+
+extension Effect {
+    fileprivate var changesSettings: Bool {
+        switch self {
+        case .topicConfigured, .groupConfigsChanged, .brokerConfigsChanged: true
+        default: false
+        }
     }
 }
 

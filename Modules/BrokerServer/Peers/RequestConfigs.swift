@@ -35,5 +35,10 @@ public func requestConfigs(
         ),
         RequestConfig(.writeRecords, .interBroker, WriteRecordsHandler(broker: broker)),
         RequestConfig(.listLeaders, .interBroker, ListLeadersHandler(broker: broker)),
+        RequestConfig(
+            .getSettingsVersion,
+            .interBroker,
+            GetSettingsVersionHandler(broker: broker)
+        ),
     ]
 }

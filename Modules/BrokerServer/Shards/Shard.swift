@@ -93,7 +93,8 @@ final class Shard {
     var recentStarts: [RaftGroupID: RequestID] = [:]
     /// Whether the controllers had a leader at the last tick.
     private(set) var hearsControllers = false
-    /// Whether the metadata here have been as new as the controllers' since the start.
+    /// Whether the metadata here have been as new as the controllers' since the start, and since
+    /// another broker last knew newer settings.
     var hasCaughtUp = false
     /// Only voters out of a backup that do not lead yet.
     var restoredCopies: [RaftGroupID: RestoredCopy] = [:]

@@ -1,0 +1,54 @@
+import InterBrokerProtocol
+import Logging
+import Metadata
+import Model
+
+/// Says which broker is asked next whether settings have changed, while no controller tells that.
+///
+/// A broker that is cut off from the controllers goes on leading. By settings that were replaced it
+/// could delete records, drop dead letters or deliver delayed messages at once. It cannot just stop
+/// all of that: when the controllers are down nothing changes, and the disks must not fill up.
+struct SettingsPoll {
+    /// The brokers whose answers are awaited.
+    var asked: Set<BrokerID> = []
+    private var last: BrokerID?
+
+    /// The next one of `brokers` that is not being asked; each has its turn.
+    mutating func next(of brokers: [BrokerID]) -> BrokerID? {
+        let free = brokers.filter { !asked.contains($0) }.sorted()
+        last = free.first { one in last.map { one > $0 } ?? true } ?? free.first
+        return last
+    }
+}
+
+extension Broker {
+    private var lacksControllers: Bool { (controllers?.standing ?? .led) != .led }
+
+    /// Asks one other broker if that is due; once a second, and only on the first shard.
+    func pollSettings() {
+        guard lacksControllers, shard.hasCaughtUp else { return }
+        let brokers = metadata.cluster.brokers.map(\.id).filter { $0 != options.brokerID }
+        guard let other = settingsPoll.next(of: brokers) else { return }
+        settingsPoll.asked.insert(other)
+        call(other, GetSettingsVersionRequest()) { [weak self] answer in
+            guard let self else { return }
+            settingsPoll.asked.remove(other)
+            guard let answer, answer.version > metadata.version else { return }
+            guard lacksControllers, shard.hasCaughtUp else { return }
+            BrokerLogLines.settingsMayBeOld(other, logger)
+            shard.hasCaughtUp = false
+            others.tellAll { $0.shard.hasCaughtUp = false }
+        }
+    }
+}
+
+extension BrokerLogLines {
+    static func settingsMayBeOld(_ other: BrokerID, _ logger: Logger) {
+        logger.warning(
+            """
+            Broker \(other) may know newer settings than this one. Until a controller leader \
+            answers, this broker deletes no old records and gives up no messages
+            """
+        )
+    }
+}
