@@ -137,6 +137,13 @@ extension ClusterClient {
         return plan?.leavingBrokers ?? []
     }
 
+    /// Whether the controllers have a place for every copy of a decommissioned broker that does not
+    /// move yet; false where a broker does not tell.
+    public func canEmpty(broker id: Int32) async -> Bool {
+        let plan = try? await balance(2, of: id, 1, patiently: false)
+        return plan?.blockedCount == 0
+    }
+
     private func balance(
         _ action: Int8,
         of broker: Int32,

@@ -145,7 +145,9 @@ import Testing
     }
 
     @Test func `a decommission is named while the broker has copies and none moves`() {
-        func said(leaving: Int32, moves: [ReassignmentDescription] = []) -> [String] {
+        func said(leaving: Int32, moves: [ReassignmentDescription] = [], emptying: Set<Int32> = [])
+            -> [String]
+        {
             let partition = PartitionDescription(
                 id: 0,
                 leader: 1,
@@ -158,7 +160,7 @@ import Testing
                 TopicDescription(name: "t", id: .zero, isInternal: false, partitions: [partition])
             ]
             let quorum = QuorumDescription(leader: 1, epoch: 1, committed: 9, controllers: [])
-            let report = ClusterReport(
+            var report = ClusterReport(
                 cluster: ClusterDescription(controllerID: 1, brokers: [], topics: topics),
                 moves: moves,
                 controllers: .success(quorum),
@@ -166,6 +168,7 @@ import Testing
                 leavingBrokers: [leaving],
                 addresses: [:]
             )
+            report.emptyingBrokers = emptying
             return Finding.all(report).map(\.what).filter { $0.contains("being decommissioned") }
         }
         let expected =
@@ -173,6 +176,7 @@ import Testing
             + "it still has 1 copy, and gets no new ones."
         #expect(said(leaving: 3) == [expected])
         #expect(said(leaving: 4).isEmpty)
+        #expect(said(leaving: 3, emptying: [3]).isEmpty, "it is between two moves")
         let move = ReassignmentDescription(
             partition: PartitionName("t", 0),
             replicas: [1, 2, 3],

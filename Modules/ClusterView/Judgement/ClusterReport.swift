@@ -45,6 +45,8 @@ public struct ClusterReport: Sendable {
     var deadLetterTopics: [String: String] = [:]
     /// The topics with few copies that get more by themselves.
     var growingTopics: Set<String> = []
+    /// The decommissioned brokers whose copies move, or all have a place to move to.
+    var emptyingBrokers: Set<Int32> = []
 
     /// The moves that are under way, by partition.
     private let moving: [PartitionName: ReassignmentDescription]
@@ -107,6 +109,8 @@ public struct ClusterReport: Sendable {
         )
         report.deadLetterTopics = deadLetterTopics
         report.growingTopics = growingTopics
+        report.emptyingBrokers = earlier?.emptyingBrokers ?? []
+        if earlier == nil { report.emptyingBrokers = await emptying(leaving, moves, client) }
         let partlyFull = cluster.brokers.filter { $0.condition?.fullDirectories.isEmpty == false }
         report.noteFullDisks(among: await client.directories(on: partlyFull))
         return report
@@ -402,6 +406,22 @@ public struct ClusterReport: Sendable {
             if case .unsupported = error { return [] }
             throw error
         }
+    }
+
+    /// Those of the decommissioned brokers that nothing holds up.
+    ///
+    /// That none of its copies moves says little: the moves may have ended since the survey, or the
+    /// next ones may be about to begin.
+    private static func emptying(
+        _ leaving: [Int32],
+        _ moves: [ReassignmentDescription],
+        _ client: ClusterClient
+    ) async -> Set<Int32> {
+        var found = Set(leaving)
+        for broker in leaving where !moves.contains(where: { $0.replicas.contains(broker) }) {
+            if await !client.canEmpty(broker: broker) { found.remove(broker) }
+        }
+        return found
     }
 
     private static func growing(

@@ -38,6 +38,8 @@ extension Finding {
             let held: Int = partitions.count { $0.replicas.contains(broker) }
             let isMoving = report.moves.contains { $0.replicas.contains(broker) }
             guard held > 0, !isMoving else { return nil }
+            // With no other move in the way, its next ones are about to begin.
+            if report.moves.isEmpty, report.emptyingBrokers.contains(broker) { return nil }
             let copies = Words.count(held, "copy", plural: "copies")
             return Finding(
                 what: "Broker \(broker) is being decommissioned, but nothing moves away from it: "
