@@ -162,6 +162,16 @@ extension ClusterController {
         }
     }
 
+    /// Whether a decommissioned broker has copies, while no move is under way or about to begin.
+    var hasStalledDecommission: Bool {
+        let metadata = store.metadata
+        guard !metadata.leavingBrokers.isEmpty, metadata.reassignmentCount == 0,
+            leaderState?.isEmptyingBrokers == false, leaderState?.needsPlan == false,
+            knowsFullBrokers
+        else { return false }
+        return metadata.brokers.contains { metadata.isLeaving($0.id) && !metadata.isFree($0.id) }
+    }
+
     /// Whether a broker that runs can be removed: it has deleted what it held, knows what it means,
     /// and is not the last one.
     private func mayEnd(_ broker: BrokerInfo, _ metadata: ClusterMetadata) -> Bool {

@@ -16,6 +16,7 @@ public struct ControllerMetrics: Sendable {
     let refusedSettings: GaugeMetric
     let unreachedBroker: GaugeMetric
     let stalledMove: GaugeMetric
+    let stalledDecommission: GaugeMetric
     let reconcilerPending: GaugeMetric
     let pushes: CounterMetric
     let pushesFailed: CounterMetric
@@ -35,6 +36,7 @@ public struct ControllerMetrics: Sendable {
         refusedSettings = registry.gauge(.troubles, ["kind": "refused_settings"])
         unreachedBroker = registry.gauge(.troubles, ["kind": "unreached_broker"])
         stalledMove = registry.gauge(.troubles, ["kind": "stalled_move"])
+        stalledDecommission = registry.gauge(.troubles, ["kind": "stalled_decommission"])
         reconcilerPending = registry.gauge(.reconcilerPending)
         pushes = registry.counter(.metadataPushes, ["result": "ok"])
         pushesFailed = registry.counter(.metadataPushes, ["result": "error"])
@@ -71,5 +73,6 @@ extension ClusterController {
         metrics.reconcilerPending.set(leaderState?.orders.openCount ?? 0)
         metrics.unreachedBroker.set(reachTroubles.isEmpty ? 0 : 1)
         metrics.stalledMove.set(moveTroubles.isEmpty ? 0 : 1)
+        metrics.stalledDecommission.set(hasStalledDecommission ? 1 : 0)
     }
 }

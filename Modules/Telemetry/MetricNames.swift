@@ -368,7 +368,7 @@ extension MetricName {
         internal_topic; refused_settings; a certificate has expired. Controllers have only \
         refused_settings; hanging_writes; hanging_reads, which includes reads that fail; and \
         left_out, while they know no leader, have lost their data or are no member. Their leader \
-        also has stalled_move and unreached_broker.
+        also has stalled_move, stalled_decommission and unreached_broker.
         """
     )
     /// Consumer groups coordinated here.

@@ -3,6 +3,7 @@ import InterBrokerProtocol
 import LogCapture
 import Metadata
 import Model
+import Telemetry
 import Testing
 
 @testable import Controller
@@ -148,6 +149,17 @@ import Testing
         #expect(world.metadata.reassignmentCount == 0 && holds(world, 2) == 6)
         #expect(try await ask(world, .decommission, 9).errorCode == 102)
         #expect(try await ask(world, .decommission).errorCode == 102)
+    }
+
+    @Test func `a decommission that cannot go on is a trouble until it is cancelled`() async throws
+    {
+        let world = try await started()
+        let gauge = await world.controller.metrics.stalledDecommission
+        try await world.lose(4)
+        #expect(try await ask(world, .decommission, 2).blockedCount == 6)
+        try await world.settle { gauge.value == 1 }
+        _ = try await ask(world, .recommission, 2)
+        try await world.settle { gauge.value == 0 }
     }
 
     @Test func `copies that have left a dead broker are not counted`() async throws {
