@@ -317,7 +317,8 @@ struct Delete: ToolCommand {
             too. It ends when the brokers that are online know of it; they free the disk a \
             moment later. One that is away may serve the topic until it hears a controller: see \
             martlet-clients(7). Where auto_create_topics is true, a producer that still runs \
-            creates the topic anew, without records.
+            creates the topic anew, without records. While the quota controller_mutation_rate is \
+            used up, each topic waits as long as --timeout says.
             """
     )
 
@@ -350,17 +351,54 @@ struct Delete: ToolCommand {
             if !yes { try await ask(about: topics, client) }
             let present = Set(topics.map(\.name))
             var failures: [(name: String, error: KafkaClientError)] = []
-            for outcome in try await client.delete(topics: names, force: force, present: present) {
-                switch outcome.error {
-                case nil: print("deleted topic '\(outcome.name)'")
-                case .refused(.unknownTopicOrPartition, _) where ifExists:
-                    print("topic '\(outcome.name)' does not exist")
-                case .refused(.unknownTopicOrPartition, _):
-                    failures.append((outcome.name, .unknownTopic(outcome.name)))
-                case let error?: failures.append((outcome.name, error))
+            var wait = QuotaWait(of: client, tool: "martlet topic")
+            var left = names
+            while true {
+                let all = try await client.delete(topics: left, force: force, present: present)
+                failures += tell(all.filter { !QuotaWait.isNeeded(after: $0.error) })
+                let waiting = all.filter { QuotaWait.isNeeded(after: $0.error) }
+                if waiting.count < all.count { wait.restart() }
+                guard await wait.pause(after: waiting.first?.error) else {
+                    failures += tell(waiting)
+                    break
                 }
+                left = waiting.map(\.name)
+                try await refuseReplaced(among: left, seen: topics, client)
             }
             try end(failures, "delete")
+        }
+    }
+
+    /// Prints what is gone, and returns the failures.
+    private func tell(_ outcomes: [TopicOutcome]) -> [(name: String, error: KafkaClientError)] {
+        var failures: [(name: String, error: KafkaClientError)] = []
+        for outcome in outcomes {
+            switch outcome.error {
+            case nil: print("deleted topic '\(outcome.name)'")
+            case .refused(.unknownTopicOrPartition, _) where ifExists:
+                print("topic '\(outcome.name)' does not exist")
+            case .refused(.unknownTopicOrPartition, _):
+                failures.append((outcome.name, .unknownTopic(outcome.name)))
+            case let error?: failures.append((outcome.name, error))
+            }
+        }
+        return failures
+    }
+
+    /// Spares a topic that somebody has created anew during the wait for a quota.
+    private func refuseReplaced(
+        among left: [String],
+        seen: [TopicDescription],
+        _ client: ClusterClient
+    ) async throws {
+        let ids = Set(seen.map(\.id))
+        for topic in try await client.describe(topics: left).topics
+        where topic.id != .zero && !ids.contains(topic.id) {
+            throw ToolFailure(
+                .refused,
+                "topic '\(topic.name)' was created anew during the wait; not deleted: "
+                    + left.joined(separator: ", ")
+            )
         }
     }
 

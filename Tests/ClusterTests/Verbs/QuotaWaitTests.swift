@@ -1,0 +1,28 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    @Suite("Verbs that wait for controller_mutation_rate")
+    struct QuotaWaitTests {
+        private static var oneBroker: ClusterShape {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            return shape
+        }
+
+        @Test func `a deletion waits for the quota, but no longer than its timeout`() async throws {
+            try await TestCluster.run("delete-quota", Self.oneBroker) { cluster in
+                try await cluster.succeed("topic", "create wide --partitions 15")
+                try await cluster.succeed("topic", "create x y z --partitions 1")
+                let quota = "quota --client-id martlet-topic --limit controller_mutation_rate="
+                try await cluster.succeed("cluster", quota + "1")
+                let deleted = try await cluster.succeed("topic", "delete wide x --yes")
+                #expect(deleted == "deleted topic 'wide'\ndeleted topic 'x'\n")
+                try await cluster.succeed("cluster", quota + "0.001")
+                let late = try await cluster.attempt("topic", "delete y z --yes --timeout 5")
+                #expect(late.errors.contains("waiting for the quota"), "\(late.report)")
+                #expect(late.errors.contains("cannot delete 'z'"), "\(late.report)")
+            }
+        }
+    }
+}
