@@ -52,7 +52,8 @@ struct Mirror: ToolCommand {
             offsets of groups that this cluster does not take. The rest is copied; with --exit \
             the status is then 1. A partition that gets no leader within --timeout is left out \
             until it has one; with --exit it ends the mirror. A topic that the user may not read \
-            there or write here is left out until it may.
+            there or write here is left out until it may. With --exit, each topic waits as long as \
+            --timeout says while the quota controller_mutation_rate is used up here.
 
             Compaction may remove a value whose key gets a new one during the run. So with --exit, \
             a mirror that finds gaps in a compacted topic also copies what has come meanwhile, up \
@@ -125,16 +126,18 @@ struct Mirror: ToolCommand {
     private func copy(from source: ClusterClient, groupSource: ClusterClient?) async throws {
         let choice = TopicChoice(topics, except: except + [PositionTopic.name])
         try await cluster.withClient("martlet-mirror") { target in
+            var mirrored = MirroredTopics(
+                from: source,
+                to: target,
+                choice,
+                replicationFactor: replicationFactor,
+                targetWords: cluster.choice
+            )
+            if exit { mirrored.quotaWait = QuotaWait(of: target, tool: "martlet mirror") }
             var loop = try await MirrorLoop(
                 from: source,
                 to: target,
-                topics: MirroredTopics(
-                    from: source,
-                    to: target,
-                    choice,
-                    replicationFactor: replicationFactor,
-                    targetWords: cluster.choice
-                ),
+                topics: mirrored,
                 groupSource: groupSource,
                 endsWhenCopied: exit
             )

@@ -4,22 +4,6 @@ import ToolSupport
 
 /// The topics that are copied: created here as they are there, and kept alike.
 struct MirroredTopics {
-    /// What there is to copy.
-    struct Found: Equatable {
-        /// All partitions, in order.
-        var partitions: [PartitionName] = []
-        /// The id that each topic has there; `zero` where a broker does not tell.
-        var sourceIDs: [String: UniqueID] = [:]
-        /// The same here.
-        var targetIDs: [String: UniqueID] = [:]
-
-        /// Both ids of a topic, as they are noted.
-        func ids(of topic: String) -> [String] {
-            let both: [UniqueID] = [sourceIDs[topic] ?? .zero, targetIDs[topic] ?? .zero]
-            return both.map { $0 == .zero ? "" : "\($0)" }
-        }
-    }
-
     private let source: ClusterClient
     /// Asks there about single topics: over `source`, each question waits for a fetch.
     var settingsSource: ClusterClient
@@ -61,6 +45,8 @@ struct MirroredTopics {
     private(set) var leaderless: Set<PartitionName> = []
     /// Whether a wait for leaders has failed; only then does the next look leave out more.
     var hasWaitedForLeaders = false
+    /// Set for a mirror that ends when all is copied: it has no next look to leave topics to.
+    var quotaWait: QuotaWait?
 
     /// The topics, partitions and settings that are not copied now, for whatever reason.
     var lacking: [String] {
@@ -252,7 +238,7 @@ struct MirroredTopics {
             postpone(topic.name, "the user has no rights for it here")
             return false
         }
-        let outcome: TopicOutcome?
+        var outcome: TopicOutcome?
         if let known, !known.isUnknown {
             if known.partitions.count > count, withMorePartitions.insert(topic.name).inserted {
                 Terminal.say(
@@ -261,7 +247,10 @@ struct MirroredTopics {
                 )
             }
             guard known.error == nil, known.partitions.count < count else { return false }
-            outcome = try await target.createPartitions(of: [topic.name], count: Int32(count)).first
+            repeat {
+                let all = try await target.createPartitions(of: [topic.name], count: Int32(count))
+                outcome = all.first
+            } while await quotaWait?.pause(after: outcome?.error) == true
         } else {
             let copies = await source.replicationFactors(of: [topic])[topic.name] ?? 1
             let new = NewTopic(
@@ -270,9 +259,11 @@ struct MirroredTopics {
                 replicationFactor: replicationFactor ?? copies
             )
             let fewer = replicationFactor == nil ? brokers : nil
-            outcome = try await target.create(new, orFitTo: fewer) {
-                Terminal.say("martlet mirror: \($0)")
-            }
+            repeat {
+                outcome = try await target.create(new, orFitTo: fewer) {
+                    Terminal.say("martlet mirror: \($0)")
+                }
+            } while await quotaWait?.pause(after: outcome?.error) == true
         }
         switch outcome?.error {
         case nil:

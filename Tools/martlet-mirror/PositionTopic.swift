@@ -67,7 +67,11 @@ struct PositionTopic {
             replicationFactor: 3,
             configs: [("cleanup.policy", "compact")]
         )
-        let outcome = try await client.create(topic, orFitTo: cluster.brokers.count) { _ in }
+        var wait = QuotaWait(of: client, tool: "martlet mirror")
+        var outcome: TopicOutcome?
+        repeat {
+            outcome = try await client.create(topic, orFitTo: cluster.brokers.count) { _ in }
+        } while await wait.pause(after: outcome?.error)
         switch outcome?.error {
         case nil, .refused(.topicAlreadyExists, _):
             id = try await client.describe(created: [Self.name]).first?.id ?? .zero

@@ -24,5 +24,20 @@ extension ClusterTests {
                 #expect(late.errors.contains("cannot delete 'z'"), "\(late.report)")
             }
         }
+
+        @Test func `a mirror that is to end waits for the quota`() async throws {
+            try await TestCluster.run("quota-from", Self.oneBroker) { old in
+                try await TestCluster.run("quota-to", Self.oneBroker) { new in
+                    try await old.succeed("topic", "create wide --partitions 15")
+                    try await old.succeed("topic", "create z --partitions 1")
+                    try await old.succeed("produce", "z", input: "x\n")
+                    try await new.succeed("topic", "create other --partitions 1")
+                    let limit = "--limit controller_mutation_rate=1"
+                    try await new.succeed("cluster", "quota --client-id martlet-mirror \(limit)")
+                    try await new.succeed("mirror", "--exit --from \(old.bootstrap)")
+                    #expect(try await new.succeed("consume", "z -e") == "x\n")
+                }
+            }
+        }
     }
 }
