@@ -251,7 +251,9 @@ extension ClusterClient {
                 value: $0.value,
                 isDefault: $0.configSource == 5,
                 // Source 1 is the topic itself.
-                inherited: $0.synonyms.first { $0.source != 1 }?.value
+                inherited: $0.synonyms.first { $0.source != 1 }?.value,
+                // Sources 2 to 4: one broker, all brokers, and a broker's file.
+                isFromBrokers: (2...4).contains($0.configSource)
             )
         }.sorted { $0.name < $1.name }
     }

@@ -297,6 +297,8 @@ public struct ConfigDescription: Equatable, Sendable {
     public var isDefault: Bool
     /// The value that a topic has after a reset; nil if the broker does not tell.
     public var inherited: String?
+    /// Whether the value is configured for brokers, and not for a topic or a group.
+    public var isFromBrokers = false
 }
 
 /// A partition by the names that Kafka's wire has for it.

@@ -173,7 +173,11 @@ struct Describe: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "describe",
         abstract: "Shows topics' partitions, leaders, copies and settings.",
-        usage: "martlet topic describe [<name> ...] [<option> ...]"
+        usage: "martlet topic describe [<name> ...] [<option> ...]",
+        discussion: """
+            A setting that is called inherited is not the topic's own: it changes with the \
+            brokers' settings. See martlet cluster config.
+            """
     )
 
     @Argument(help: "The topics' names; all topics if none is given.")
@@ -236,7 +240,8 @@ struct Describe: ToolCommand {
         }
         do {
             for config in try await settings(of: topic, client) {
-                print(printable("setting      \(config.name)=\(config.value ?? "(hidden)")"))
+                let label = config.isFromBrokers ? "inherited" : "setting  "
+                print(printable("\(label)    \(config.name)=\(config.value ?? "(hidden)")"))
             }
         } catch KafkaClientError.refused(.topicAuthorizationFailed, _) {
             print("settings     (hidden: they need the right describe-configs)")

@@ -45,6 +45,8 @@ struct DescribedTopic: Encodable {
     var id: String?
     var isInternal: Bool
     var settings: [String: String]
+    /// The names of the `settings` that are the brokers', and not the topic's own.
+    var inheritedSettings: [String]
     var partitions: [Partition]
 
     init(
@@ -57,6 +59,7 @@ struct DescribedTopic: Encodable {
         id = topic.id == .zero ? nil : "\(topic.id)"
         isInternal = topic.isInternal
         self.settings = [:]
+        inheritedSettings = settings.filter(\.isFromBrokers).map(\.name)
         for setting in settings { self.settings[setting.name] = setting.value ?? "" }
         partitions = topic.partitions.map { partition in
             let name = PartitionName(topic.name, partition.id)

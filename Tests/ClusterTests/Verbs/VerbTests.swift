@@ -49,7 +49,7 @@ extension ClusterTests {
                 #expect(try await run("cluster", "reassign", "a-0", "--cancel").exit == .status(1))
                 let described = try await run("topic", "describe", "orders")
                 #expect(described.output.contains(limit), "\(described.report)")
-                #expect(described.output.contains("retention.ms=604800000\n"))
+                #expect(described.output.contains("setting      retention.ms=604800000\n"))
                 // One line at a time, as a shell's loop sends them: all partitions get some.
                 for number in 0..<24 {
                     let sent = try await run("produce", "orders", "-q", input: "line \(number)\n")
@@ -159,7 +159,7 @@ extension ClusterTests {
                 let settings = try await run("cluster", "config")
                 #expect(settings.output == "log.retention.ms=604800000\n", "\(settings.report)")
                 let described = try await run("topic", "describe", "orders")
-                #expect(described.output.contains("retention.ms=604800000\n"))
+                #expect(described.output.contains("inherited    retention.ms=604800000\n"))
                 let fixed = try await run("cluster", "config", "--config", "log.dirs=/x")
                 #expect(!fixed.isSuccess && fixed.errors.contains("log.dirs"), "\(fixed.report)")
                 try await change("quota", "--client-id", "*", "--limit", "producer_byte_rate=1MiB")
