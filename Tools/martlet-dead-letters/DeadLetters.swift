@@ -96,7 +96,11 @@ struct Show: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
         abstract: "Shows one dead letter with its history and its content.",
-        usage: "martlet dead-letters show <topic> <letter> [<option> ...]"
+        usage: "martlet dead-letters show <topic> <letter> [<option> ...]",
+        discussion: """
+            "written" is the time of the message, and "arrived" is when the letter came into this \
+            topic. It may have been given up long before, if it had to wait for the topic.
+            """
     )
 
     @Argument(help: "The dead letter topic.")
@@ -125,7 +129,7 @@ struct Show: ToolCommand {
         print("from      \(found.origin)")
         if let group = history.group { print("group     \(printable(group))") }
         print("written   \(JournalClock.ofRecord(history.timestamp))")
-        print("given up  \(found.time)")
+        print("arrived   \(found.time)")
         for line in found.failures { print("failed    \(line)") }
         for header in DeadLetter.originalHeaders(record.headers) {
             print("header    \(text(header.key))=\(text(header.value))")

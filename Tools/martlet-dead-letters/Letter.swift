@@ -56,7 +56,7 @@ struct Letter: Sendable {
         }
     }
 
-    /// When it became a dead letter.
+    /// When it came into the dead letter topic; it may have waited long for that.
     var time: String { JournalClock.ofRecord(record.timestamp) }
 }
 

@@ -44,6 +44,9 @@ extension ClusterTests {
                     let value = "\(topic.prefix(1))\n"
                     try await cluster.succeed("produce", "letters \(headers)", input: value)
                 }
+                // No letter says when its message was given up.
+                let shown = try await cluster.succeed("dead-letters", "show letters 0@0")
+                #expect(shown.contains("\narrived   2") && !shown.contains("given up"), "\(shown)")
                 // A wrong --to uses up no letters.
                 let typo = try await cluster.attempt("dead-letters", "retry letters --all --to b")
                 #expect(!typo.isSuccess, "\(typo.report)")
