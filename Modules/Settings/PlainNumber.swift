@@ -1,5 +1,6 @@
 /// Times and sizes with a unit, in the plain numbers that the settings of topics take.
 public enum PlainNumber {
+    /// There is no `m`: a retention of `6m` may be meant as months, and would delete the records.
     private static let times: [(name: String, milliseconds: Int64)] = [
         ("ms", 1), ("s", 1_000), ("min", 60_000), ("h", 3_600_000), ("d", 86_400_000),
     ]

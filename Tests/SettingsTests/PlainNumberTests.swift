@@ -17,7 +17,7 @@ import Testing
         ("retention.ms", "-1d"), ("retention.ms", "d"), ("retention.ms", "1.5h"),
         ("retention.ms", "9223372036854775807d"), ("retention.ms", "7MiB"), ("retention.ms", ""),
         ("retention.bytes", "-1"), ("segment.bytes", "7d"), ("segment.bytes", "1MB"),
-        ("compression.type", "zstd"), ("min.insync.replicas", "2d"),
+        ("compression.type", "zstd"), ("min.insync.replicas", "2d"), ("retention.ms", "6m"),
     ])
     func `everything else is left to the cluster`(setting: String, written: String) {
         #expect(PlainNumber.text(written, for: setting) == written)

@@ -1,15 +1,16 @@
 import Glibc
 
-/// A time as people write it: `@2026-12-17T10:00`, `@1781000000000` or `-5m`.
+/// A time as people write it: `@2026-12-17T10:00`, `@1781000000000` or `-5min`.
 ///
 /// - Shape: a date may be followed by a time of day, to the minute or better, and by `Z` or an
-///   offset such as `+02:00`; without one the machine's time zone counts. `-5m` is five minutes
-///   ago, with the units s, m, h, d and w. A number counts milliseconds. One of ten digits is no
-///   time: it comes from `date +%s`, and would be a day in 1970.
+///   offset such as `+02:00`; without one the machine's time zone counts. `-5min` is five minutes
+///   ago, with the units s, min (or m), h, d and w. A number counts milliseconds. One of ten digits
+///   is no time: it comes from `date +%s`, and would be a day in 1970.
 public enum TimeText {
     /// What help and errors show.
     public static let examples =
-        "@2026-12-17T10:00, @1781000000000 (milliseconds), or -5m (s, m, h, d, w) for a while ago"
+        "@2026-12-17T10:00, @1781000000000 (milliseconds), "
+        + "or -5min (s, min, h, d, w) for a while ago"
 
     /// Reads a time.
     ///
@@ -28,13 +29,13 @@ public enum TimeText {
         return text.hasPrefix("@") && digits.utf8.allSatisfy(isDigit) ? Int64(digits) : nil
     }
 
-    private static let units: [Character: Int64] = [
-        "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000,
+    private static let units: [String: Int64] = [
+        "s": 1_000, "min": 60_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000,
     ]
 
     private static func ago(_ text: Substring, now: Int64) -> Int64? {
-        guard let letter = text.last, let unit = units[letter], !text.dropLast().isEmpty,
-            text.dropLast().utf8.allSatisfy(isDigit), let count = Int64(text.dropLast())
+        let digits = text.prefix { $0.isASCII && $0.isNumber }
+        guard let unit = units[String(text.dropFirst(digits.count))], let count = Int64(digits)
         else { return nil }
         let (span, overflow) = count.multipliedReportingOverflow(by: unit)
         return overflow || span > now ? nil : now - span

@@ -49,7 +49,7 @@ struct Consume: ToolCommand {
         help: ArgumentHelp(
             """
             earliest (if not given), latest, an offset, -N for the last N, or a time: \
-            @2026-12-17T10:00, @1781000000000 (milliseconds), -5m.
+            @2026-12-17T10:00, @1781000000000 (milliseconds), -5min.
             """,
             valueName: "place"
         )

@@ -36,7 +36,7 @@ struct Reset: ToolCommand {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "earliest, latest, an offset, or a time: @2026-12-17T10:00, -5m.",
+            "earliest, latest, an offset, or a time: @2026-12-17T10:00, -5min.",
             valueName: "place"
         )
     )

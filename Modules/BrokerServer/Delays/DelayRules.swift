@@ -274,7 +274,7 @@ extension DelayRules {
                 throw HeaderFlaw(
                     reason: """
                         the header \(MartletHeader.delay) must be a time of at most 366 days, such \
-                        as 1500 (milliseconds), 30s, 5m, 2h or 7d
+                        as 1500 (milliseconds), 30s, 5min, 2h or 7d
                         """
                 )
             }
@@ -301,7 +301,7 @@ extension DelayRules {
         switch text.dropFirst(digits.count) {
         case "", "ms": return number
         case "s": return number * 1_000
-        case "m": return number * 60_000
+        case "min", "m": return number * 60_000
         case "h": return number * 3_600_000
         case "d": return number * 86_400_000
         default: return nil

@@ -29,6 +29,7 @@ import Testing
         for (text, wait) in [("0", 0), ("15", 15), ("15ms", 15), ("2s", 2_000), ("1h", 3_600_000)] {
             #expect(try request(["martlet-delay": text]) == .hold(.delayed, due: now + Int64(wait)))
         }
+        #expect(try request(["martlet-delay": "5min"]) == .hold(.delayed, due: now + 300_000))
         #expect(try request(["martlet-deliver-at": "\(now + 5)"]) == .hold(.delayed, due: now + 5))
         #expect(try request(["martlet-deliver-at": "\(now - 5)"]) == .hold(.delayed, due: now))
         #expect(
