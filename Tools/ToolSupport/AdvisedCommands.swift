@@ -39,6 +39,11 @@ public enum AdvisedCommands {
         return words.joined(separator: " ")
     }
 
+    /// The same with the shell words of one cluster, for a verb that works with two.
+    public static func naming(cluster: [String], in text: String) -> String {
+        $clusterWords.withValue(cluster) { naming(in: text) }
+    }
+
     private static func takesCluster(_ verb: String, _ name: Substring) -> Bool {
         let command = "\(verb) \(name)"
         return command == "cert status" || (verbs.contains(verb) && !leftAlone.contains(command))

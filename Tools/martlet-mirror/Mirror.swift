@@ -141,6 +141,7 @@ struct Mirror: ToolCommand {
                 groupSource: groupSource,
                 endsWhenCopied: exit
             )
+            loop.sourceWords = other.choice
             await warnOfUnusedPatterns(choice, source)
             try await loop.run()
         }

@@ -5,23 +5,11 @@ import ToolSupport
 
 /// Copies for as long as it is wanted; begins anew when topics have changed or something failed.
 struct MirrorLoop {
-    /// How long it waits; tests choose shorter times.
-    struct Pauses {
-        /// Between two looks at what there is to copy.
-        var look = Duration.seconds(30)
-        /// Between two looks at what groups have committed.
-        var group = Duration.seconds(10)
-        /// Between two notes of how far it is; after a crash so much is compared.
-        var note = Duration.seconds(2)
-        /// Between two words about how it goes.
-        var word = Duration.seconds(60)
-        /// After a failure.
-        var retry = Duration.seconds(2)
-    }
-
     var pauses = Pauses()
     /// Writes a line for the user.
     var say: @Sendable (String) -> Void = { Terminal.say($0) }
+    /// Name the source in advised commands, which would else ask the cluster here.
+    var sourceWords: [String] = []
     private let source: ClusterClient
     private let target: ClusterClient
     private var topics: MirroredTopics
@@ -97,7 +85,7 @@ struct MirrorLoop {
             throw ToolFailure(
                 .refused,
                 "there is no such topic to copy",
-                advice: "martlet topic list --bootstrap HOST:PORT shows what the other cluster has."
+                advice: namingSource("martlet topic list shows what the other cluster has.")
             )
         }
         let told = await tellOfNotCopied(found)
@@ -130,12 +118,16 @@ struct MirrorLoop {
 
     private var notCopied: String { "not copied: \(lacking.joined(separator: ", "))" }
 
+    private func namingSource(_ text: String) -> String {
+        AdvisedCommands.naming(cluster: sourceWords, in: text)
+    }
+
     /// Says what the topics have that no mirror copies, and returns these lines.
     private func tellOfNotCopied(
         _ found: MirroredTopics.Found,
         except told: [String] = []
     ) async -> [String] {
-        let lines = await source.notCopied(of: found.partitions)
+        let lines = await source.notCopied(of: found.partitions).map { namingSource($0) }
         for line in lines where !told.contains(line) { say("martlet mirror: \(line)") }
         return lines
     }
