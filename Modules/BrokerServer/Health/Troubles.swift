@@ -221,10 +221,14 @@ enum Trouble: Equatable, Sendable {
                 + "reads that fail or hang, see to those. Otherwise it is a fault of the program: "
                 + "restart the broker, and please report it with the journal."
         case .stalledMove:
-            "The journals of both brokers say what becomes of their Raft streams. Each must reach "
-                + "the other's peer address: look at firewalls, peer_allow_list, certificates and "
-                + "the MTU. The move then goes on by itself. martlet cluster status shows all "
-                + "moves, and martlet cluster reassign changes or cancels them."
+            """
+            If the controllers report that the other broker does not run its new copy, follow \
+            their advice: the network is not the cause. Otherwise the journals of both brokers \
+            say what becomes of their Raft streams. Each must reach the other's peer address: \
+            look at firewalls, peer_allow_list, certificates and the MTU. The move then goes on \
+            by itself. martlet cluster status shows all moves, and martlet cluster reassign \
+            changes or cancels them.
+            """
         case .otherMembers:
             "If the copy is still catching up, wait. Otherwise it counts wrong majorities, and "
                 + "acknowledged records can be lost. Do not reassign the partition, but replace "

@@ -236,6 +236,11 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the advice for a silent new copy does not blame the network alone`() {
+        let advice = Trouble.stalledMove(topic: "t", partition: 0, broker: 2).advice
+        #expect(advice.hasPrefix("If the controllers report that the other broker does not run"))
+    }
+
     /// The next report of members that the broker has for the controllers.
     private func members(_ broker: TestBroker) async throws -> MembersReport {
         while true {
