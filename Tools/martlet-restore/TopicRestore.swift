@@ -194,7 +194,7 @@ final class TopicRestore: Sendable {
                     + "restore it --as NAME."
             )
         }
-        if case .refused(.throttlingQuotaExceeded, _)? = outcome?.error {
+        if QuotaWait.isNeeded(after: outcome?.error) {
             throw ToolFailure(
                 .refused,
                 "topic '\(name)' is still to be restored: controller_mutation_rate is used up",
@@ -225,15 +225,12 @@ final class TopicRestore: Sendable {
         _ new: NewTopic,
         orFitTo brokers: Int?
     ) async throws -> TopicOutcome? {
-        let end = NIODeadline.now() + client.options.deadline
+        var wait = QuotaWait(of: client, tool: "martlet restore")
         while true {
             let outcome = try await client.create(new, orFitTo: brokers) {
                 Terminal.say("martlet restore: \($0)")
             }
-            guard case .refused(.throttlingQuotaExceeded, _)? = outcome?.error,
-                NIODeadline.now() < end
-            else { return outcome }
-            try await Task.sleep(for: .milliseconds(250))
+            guard await wait.pause(after: outcome?.error) else { return outcome }
         }
     }
 

@@ -86,12 +86,7 @@ struct Create: ToolCommand {
             )
         }
         try await cluster.withClient("martlet-topic") { client in
-            let present = try await client.describe(topics: nil).topics.map(\.name)
-            let outcomes = try await client.create(
-                topics: topics,
-                validateOnly: dryRun,
-                missing: Set(topics.map(\.name)).subtracting(present)
-            )
+            let outcomes = try await createWithinQuota(topics, client)
             var failures: [(name: String, error: KafkaClientError)] = []
             for outcome in outcomes {
                 if case .refused(.topicAlreadyExists, _) = outcome.error, ifNotExists {
@@ -114,6 +109,28 @@ struct Create: ToolCommand {
             }
             if failures.count < outcomes.count { await warnOfDeadLetterTopic(config, client) }
             try end(failures, "create")
+        }
+    }
+
+    /// Creates the topics; each waits until the timeout while those before it have used up a quota.
+    private func createWithinQuota(
+        _ topics: [NewTopic],
+        _ client: ClusterClient
+    ) async throws -> [TopicOutcome] {
+        var wait = QuotaWait(of: client, tool: "martlet topic")
+        var (left, settled) = (topics, [TopicOutcome]())
+        while true {
+            let present = try await client.describe(topics: nil).topics.map(\.name)
+            let outcomes = try await client.create(
+                topics: left,
+                validateOnly: dryRun,
+                missing: Set(left.map(\.name)).subtracting(present)
+            )
+            let waiting = outcomes.filter { QuotaWait.isNeeded(after: $0.error) }
+            settled += outcomes.filter { !QuotaWait.isNeeded(after: $0.error) }
+            if waiting.count < outcomes.count { wait.restart() }
+            guard await wait.pause(after: waiting.first?.error) else { return settled + waiting }
+            left.removeAll { topic in !waiting.contains { $0.name == topic.name } }
         }
     }
 

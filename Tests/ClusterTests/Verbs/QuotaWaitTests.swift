@@ -10,6 +10,15 @@ extension ClusterTests {
             return shape
         }
 
+        @Test func `a creation waits for the quota`() async throws {
+            try await TestCluster.run("create-quota", Self.oneBroker) { cluster in
+                let quota = "quota --client-id martlet-topic --limit controller_mutation_rate=1"
+                try await cluster.succeed("cluster", quota)
+                let created = try await cluster.succeed("topic", "create a b c --partitions 7")
+                #expect(created.split(separator: "\n").count == 3, "\(created)")
+            }
+        }
+
         @Test func `a deletion waits for the quota, but no longer than its timeout`() async throws {
             try await TestCluster.run("delete-quota", Self.oneBroker) { cluster in
                 try await cluster.succeed("topic", "create wide --partitions 15")
