@@ -38,7 +38,8 @@ public enum MoveObstacle: Error, Equatable, Sendable, CustomStringConvertible {
     public var description: String {
         switch self {
         case .tooFewBrokers(let copies, let staying):
-            "it has \(copies) copies, and only \(staying) brokers stay: add a broker first"
+            "it has \(copies) copies, and only \(staying) "
+                + "\(staying == 1 ? "broker stays" : "brokers stay"): add a broker first"
         case .noBrokerWithRoom:
             "every other broker is offline, has a full disk or holds as many partitions as it may"
         case .fewerRacks:
