@@ -161,7 +161,7 @@ extension TopicSetting {
             name: config.name,
             value: config.value,
             readableValue: config.value.flatMap { Self.readable(config.name, $0) },
-            isDefault: config.isDefault,
+            isDefault: config.isDefault || config.isFromBrokers,
             meaning: TopicConfig.all.first { $0.name == config.name }?.documentation
         )
     }

@@ -47,6 +47,9 @@ import Testing
         )
         #expect(TopicSetting(configs("delete", "60000", "-1")[1]).readableValue == "1 minute")
         #expect(TopicSetting(configs("delete", "60000", "-1")[1]).meaning?.isEmpty == false)
+        var inherited = configs("delete", "60000", "-1")[1]
+        inherited.isFromBrokers = true
+        #expect(TopicSetting(inherited).isDefault)
     }
 
     @Test func `a group beyond the end is warned of, although it has no lag`() {

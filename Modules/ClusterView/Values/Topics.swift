@@ -42,7 +42,7 @@ public struct TopicSetting: Encodable, Equatable, Sendable {
     public var value: String?
     /// The value with a unit, such as `7 days`; nil if the value is plain as it is.
     public var readableValue: String?
-    /// Whether nobody has set it.
+    /// Whether nobody has set it for this topic.
     public var isDefault: Bool
     /// What the setting does.
     public var meaning: String?
