@@ -103,7 +103,7 @@ extension OffsetFetchResponse.OffsetFetchResponseGroup {
     /// Beside an error that means "ask the coordinator again", calls each partition unstable.
     ///
     /// Kafka lists no partitions there. librdkafka then never asks again, and reads nothing of them
-    /// (its issue 5586). It does ask again for unstable ones. Other clients go by the group's error.
+    /// (its issue 5586). It asks again for unstable ones. Other clients go by the group's error.
     mutating func askToRetry(_ request: OffsetFetchRequest.OffsetFetchRequestGroup) {
         let errors: [KafkaError] = [
             .notCoordinator, .coordinatorNotAvailable, .coordinatorLoadInProgress,
