@@ -95,14 +95,16 @@ extension Replica {
         let index = snapshot.metadata.index
         do {
             try node.adopt(snapshot.metadata.confState)
-            storage.writes.append(try log.prepare(skippingTo: snapshot))
+            let write = try log.prepare(skippingTo: snapshot)
+            // A state that is refused here must not take the place of entries on the disk.
+            try restore(snapshot)
+            storage.writes.append(write)
             storage.isWriteAwaited = true
             holdStatesUntilStored()
             var stored = AwaitedWrite(replica: self, last: nil, responses: [])
             stored.tellStored = { [self] in directory.removeSkipped(of: id) }
             storage.unsubmitted.append(stored)
             node.skipApplying(through: index)
-            try restore(snapshot)
         } catch {
             LogLines.damaged(self, "the snapshot after entry \(index): \(error)", manager.logger)
             return fallSilent()

@@ -410,7 +410,10 @@ final class RecordingStateMachine: StateMachine {
         hasBlankState ? [] : nil
     }
 
+    var refusesStates = false
+
     func restore(_ snapshot: [UInt8], index: LogIndex) -> Bool {
+        guard !refusesStates else { return false }
         restored = index
         return true
     }

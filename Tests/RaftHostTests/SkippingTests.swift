@@ -109,6 +109,21 @@ import Testing
         #expect(cluster.run { replica.isSuspect })
     }
 
+    @Test func `a snapshot whose state is refused is not stored`() throws {
+        let (cluster, _, damaged) = try stuck()
+        let host = damaged[0]
+        let replica = try #require(cluster.replica(host))
+        let machine = try #require(host.machines[1001])
+        machine.refusesStates = true
+        try #require(cluster.run(ticks: 300) { replica.isSuspect })
+        cluster.settle()
+        cluster.kill(host)
+        try cluster.start(host)
+        #expect(cluster.replica(host)?.log.firstIndex == 1)
+        #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
+        #expect(try logs.offsets(cluster, host) == Self.left)
+    }
+
     @Test func `a snapshot leaves its place to other groups when its last piece is sent`() throws {
         let (cluster, leader, damaged) = try stuck()
         #expect(cluster.run(ticks: 300) { areWhole(damaged, cluster) })
