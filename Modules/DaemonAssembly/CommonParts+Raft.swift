@@ -95,6 +95,7 @@ extension CommonParts {
             let path = first == nil ? nil : disk.path
             StorageLogLines.slowSync(longest, count: count, in: path, logger)
         }
+        options.onForbiddenRemoval = { [logger] path in StorageLogLines.notRemoved(path, logger) }
         change(&options)
         let threads = disk.threads
         var random = SystemRandomNumberGenerator()

@@ -13,6 +13,16 @@ public enum StorageLogLines {
         )
     }
 
+    /// The directory of a deleted group stays, since the daemon may not remove all of it.
+    public static func notRemoved(_ path: String, _ logger: Logger) {
+        logger.warning(
+            """
+            \(path) is left of a deleted copy, and this daemon's user may not remove it. \
+            Nothing reads it; remove it by hand to free its room
+            """
+        )
+    }
+
     static func identityRestored(_ path: String, _ logger: Logger) {
         logger.warning(
             "\(path) was removed or damaged while it was in use, and has been written again"

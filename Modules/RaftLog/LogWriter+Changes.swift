@@ -303,16 +303,16 @@ extension LogWriter {
         grave: String,
         then body: @escaping @Sendable () throws(DiskError) -> Void
     ) throws(DiskError) {
-        let files = files
+        let (files, tell) = (files, options.onForbiddenRemoval)
         let names = try files.kind(of: grave) == .directory ? files.list(grave) : []
         var steps = names.map { name in
             BackgroundStep { () throws(DiskError) in
-                _ = try Self.clear(deleted: "\(grave)/\(name)", files)
+                _ = try Self.clear(deleted: "\(grave)/\(name)", files) { _ in }
             }
         }
         steps.append(
             BackgroundStep { () throws(DiskError) in
-                if try Self.clear(deleted: grave, files) { try body() }
+                if try Self.clear(deleted: grave, files, ifForbidden: tell) { try body() }
             }
         )
         backgroundSteps(steps[...])
@@ -322,11 +322,14 @@ extension LogWriter {
     ///
     /// What this user may not remove stays: it may be a copy that an operator has saved there.
     /// Nothing reads it, so that is no reason to end the process.
-    private static func clear(deleted path: String, _ files: any FileStore) throws(DiskError)
-        -> Bool
-    {
+    private static func clear(
+        deleted path: String,
+        _ files: any FileStore,
+        ifForbidden tell: (String) -> Void
+    ) throws(DiskError) -> Bool {
         do throws(DiskError) { return try clear(path, files) } catch {
             guard error.isForbidden else { throw error }
+            tell(path)
             return true
         }
     }

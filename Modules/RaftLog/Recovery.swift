@@ -272,6 +272,7 @@ struct Recovery {
                         do throws(DiskError) { try Self.removeTree(path, files) } catch {
                             // See `LogWriter.clear(deleted:)`.
                             guard error.isForbidden, name.hasPrefix("deleted-") else { throw error }
+                            options.onForbiddenRemoval(path)
                         }
                     }
                     continue

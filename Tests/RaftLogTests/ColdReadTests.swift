@@ -262,7 +262,10 @@ import Testing
     }
 
     @Test func `what may not be removed from a deleted group's directory stays`() throws {
-        let harness = try Harness(options: Self.options)
+        let told = Box<String>()
+        var options = Self.options
+        options.onForbiddenRemoval = { told.set($0) }
+        let harness = try Harness(options: options)
         _ = try Self.fill(harness, seed: 45)
         let partitions = "\(Harness.root)/partitions"
         let name = try #require(try harness.files.list(partitions).first)
@@ -274,6 +277,7 @@ import Testing
         harness.run()
         let grave = try #require(try harness.files.list(partitions).first)
         #expect(try harness.files.list("\(partitions)/\(grave)") == ["saved"])
+        #expect(told.value == "\(partitions)/\(grave)")
         let log = try harness.create(1001, incarnation: 2)
         try harness.append(log, term: 1, [makeBatch(seed: 9)])
         #expect(try harness.readAll(log).count == 1)
