@@ -421,6 +421,7 @@ extension RaftManager: RaftMessageSink {
         if message.type == .transferLeader { return handOver(replica, to: message.from) }
         if isTooMuch(message, for: replica) { return }
         if message.type == .appendResponse, message.reject { metrics.appendsRejected.add() }
+        replica.remindLeader(before: message)
         // A campaign that was given up is begun again soon, among the new members.
         if replica.node.learnCommit(from: message) { replica.ticksToCampaign = 1 }
         if let interceptor {

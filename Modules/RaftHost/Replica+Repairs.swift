@@ -64,11 +64,16 @@ struct Repairs {
     /// A question of another replica that came while too many entries were being read.
     var postponedQuestion: Message?
 
+    /// With so many more appends of the present leader it is asked for a damaged entry again.
+    var remindersLeft = 0
+
     /// Ticks for which a leader that cannot go on keeps silent, so that another one is elected.
     var silentTicks = 0
 
     /// How long that is; longer than any election takes.
     static let silentTicksMax = 50
+    /// So often a learner repeats its first question to a new leader.
+    static let remindersMax = 3
     /// After so many rounds in vain nobody else who answers has an entry.
     static let roundsMax = 3
     /// After so many a damaged member is no longer kept for an entry; about a minute with two.
@@ -189,6 +194,22 @@ extension Replica {
     /// Its turn may come only after half a minute. By then it could have given this replica a vote,
     /// and removed a whole one.
     func askNewLeaderForRepair() {
+        repairs.remindersLeft = isDamaged && !voters.contains(nodeID) ? Repairs.remindersMax : 0
+        askLeaderForRepair()
+    }
+
+    /// Repeats a learner's question before it answers one of a new leader's first appends.
+    ///
+    /// The first question is lost if there was no connection yet. No timer would do: the answer to
+    /// the append may get this replica its vote within a tick.
+    func remindLeader(before message: Message) {
+        guard repairs.remindersLeft > 0, message.type == .append, message.from == leadership.leader
+        else { return }
+        repairs.remindersLeft -= 1
+        askLeaderForRepair()
+    }
+
+    private func askLeaderForRepair() {
         let leader = leadership.leader
         guard leader != .none, leader != nodeID, let damage = repairs.entries.first?.damage
         else { return }

@@ -248,6 +248,31 @@ import Testing
         #expect(others[1].manager?.asksForEntries(damaged.nodeID, successor) == true)
     }
 
+    @Test func `a damaged learner asks a new leader again if its question was lost`() throws {
+        let (cluster, leader) = try logs.started(isCleaned: false)
+        let next = try #require(cluster.hosts.first { $0 !== leader })
+        let newcomer = try logs.join(cluster, leader)
+        try #require(logs.hasAll(cluster, newcomer, of: leader))
+        cluster.loses = { RepairMessage.isOne($0) }
+        try damage([newcomer], cluster)
+        try cluster.start(newcomer)
+        let learner = try #require(cluster.replica(newcomer))
+        try #require(cluster.run { learner.isDamaged && learner.core.leader == leader.node })
+        for place in learner.repairs.entries.indices {
+            learner.repairs.entries[place].ticksLeft = .max
+        }
+        cluster.losesPacket = { from, _, _ in from == newcomer.owner }
+        leader.manager?.transferLeadership(of: 1001, to: next.node)
+        try #require(cluster.run { learner.leadership.leader == next.node })
+        cluster.settle()
+        let successor = try #require(cluster.replica(next))
+        try #require(!successor.manager.asksForEntries(learner.nodeID, successor))
+        cluster.losesPacket = { _, _, _ in false }
+        cluster.loses = { RepairMessage.isOne($0) && $0.type != .appendResponse }
+        try #require(cluster.run { successor.progress(of: learner.nodeID)?.match ?? 0 > 0 })
+        #expect(successor.manager.asksForEntries(learner.nodeID, successor))
+    }
+
     @Test func `a replica that only declines to lead lacks no entries`() throws {
         let (cluster, host) = try logs.started()
         let (manager, leader) = (try #require(host.manager), try #require(cluster.replica(host)))
