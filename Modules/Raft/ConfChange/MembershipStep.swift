@@ -117,7 +117,8 @@ extension MembershipStep {
     /// 2. Learners that are to leave are removed.
     /// 3. Voters that stand in the way of their successors are removed. Silent ones go first: the
     ///    others may be needed for a majority until then, and stay until a majority of the rest
-    ///    has caught up. If the rest has no majority, a new replica gets its vote first.
+    ///    has caught up. If the rest has no majority, a new replica gets its vote first. The same
+    ///    holds if the rest is a single voter, and the target has three or more.
     /// 4. Each replica that is to join is added as a learner, and gets the entries.
     /// 5. When those of an exchange have caught up, one change gives them their votes and removes
     ///    the voters that are to leave.
@@ -142,6 +143,14 @@ extension MembershipStep {
                 // Nothing can change without a majority of the present voters.
                 let mayChange = group.isMajorityActive(of: members.voters)
                 return mayChange ? addAnotherVoter(target, group) : .wait(.noMajority)
+            }
+            // A group that is to outlast the loss of a replica never depends on a single one.
+            if rest.count == 1, target.voters.count > 2 {
+                let step = addAnotherVoter(target, group)
+                guard step == .wait(.noMajority), let node = target.notStarted.first else {
+                    return step
+                }
+                return .wait(.notStarted(node))
             }
             // One that has only answered a heartbeat may yet find that its log is of no use.
             let behind = rest.filter { !group.hasCaughtUp($0) }

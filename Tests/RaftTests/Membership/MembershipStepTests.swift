@@ -101,6 +101,22 @@ import Testing
         #expect(next(target, group([1, 2, 3, 5], silent: [3])) == .change([.init(.removeNode, 2)]))
     }
 
+    @Test func `a voter in the way stays while only one of three would be left`() {
+        var target = MembershipTarget(
+            voters: [1, 5, 4],
+            exchanges: [.init(joining: [5, 4], leaving: [2])],
+            notStarted: [5, 4],
+            removedFirst: [2]
+        )
+        #expect(next(target, group([1, 2])) == .wait(.notStarted(5)))
+        // A removal would wait in the log, and take effect as soon as it is back.
+        #expect(next(target, group([1, 2], silent: [2])) == .wait(.notStarted(5)))
+        target.notStarted = [4]
+        #expect(next(target, group([1, 2])) == .change([.init(.addLearnerNode, 5)]))
+        #expect(next(target, group([1, 2], learners: [5])) == .change([.init(.addNode, 5)]))
+        #expect(next(target, group([1, 2, 5])) == .change([.init(.removeNode, 2)]))
+    }
+
     @Test func `the last voter in the way gets a second one, and hands over to it`() {
         let target = MembershipTarget(
             voters: [4, 5],
