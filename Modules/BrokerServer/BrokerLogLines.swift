@@ -273,8 +273,9 @@ enum BrokerLogLines {
         logger.notice(
             """
             Partition \(identity.topicName)-\(identity.partition) has two replicas here, since it \
-            was filled again while a data directory was missing: \(running.identity.node) runs, \
-            and the controllers have \(identity.node) deleted
+            was filled again while a data directory was missing: incarnation \
+            \(running.identity.node.incarnation) runs, and the controllers have incarnation \
+            \(identity.node.incarnation) deleted
             """,
             metadata: fields(identity.group, identity.topicName, identity.partition)
         )
