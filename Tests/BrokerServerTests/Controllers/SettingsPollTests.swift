@@ -58,7 +58,8 @@ import Testing
         broker.played.place("t", on: [2])
         #expect(metadata.settingsVersion == before)
         let topic = try #require(metadata.topic(named: "t"))
-        let change = TopicConfigChange(topicID: topic.topicID, configs: ["retention.ms": "1000"])
+        var change = TopicConfigChange(topicID: topic.topicID, configs: topic.configs)
+        change.configs["retention.ms"] = "1000"
         broker.played.commit(.setTopicConfigs(change))
         #expect(metadata.settingsVersion == metadata.version && metadata.version > before)
     }
