@@ -259,9 +259,7 @@ extension ProduceTable {
         case .duplicate(let baseOffset):
             metrics.producedAgain()
             guard parts[part].appendTime >= 0 else { return succeed(part, baseOffset, -1) }
-            findAppendTime(of: Offset(baseOffset), in: parts[part].group) {
-                self.succeed(part, baseOffset, $0)
-            }
+            findAppendTime(of: Offset(baseOffset), for: part) { self.succeed(part, baseOffset, $0) }
         case .failed(.kafkaStorageError):
             fail(part, .kafkaStorageError, "too little room on the disks")
         case .failed(.policyViolation):
@@ -300,16 +298,19 @@ extension ProduceTable {
     }
 
     /// Reads the append time of a batch that its producer has sent again; -1 if it is not known.
-    private func findAppendTime(
-        of offset: Offset,
-        in group: RaftGroupID,
-        _ completion: @escaping (Int64) -> Void
-    ) {
-        guard let partition = shard.table.partition(of: group) else { return completion(-1) }
-        partition.readCold(from: offset, bytesMax: 1) { batch in
-            batch.withUnsafeReadableBytes { RecordBatchHeader($0)?.appendTime }
-        } completion: { result in
-            completion((try? result.get()) ?? -1)
+    ///
+    /// The whole stored batch is read, however short the repetition is: so addresses take turns.
+    private func findAppendTime(of offset: Offset, for part: Int, then: @escaping (Int64) -> Void) {
+        guard let partition = shard.table.partition(of: parts[part].group) else { return then(-1) }
+        shard.searches.run(for: address(of: part), within: .seconds(1)) { done in
+            partition.readCold(from: offset, bytesMax: 1) { batch in
+                batch.withUnsafeReadableBytes { RecordBatchHeader($0)?.appendTime }
+            } completion: { result in
+                then((try? result.get()) ?? -1)
+                done()
+            }
+        } refused: {
+            then(-1)
         }
     }
 

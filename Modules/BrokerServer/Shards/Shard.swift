@@ -52,7 +52,8 @@ final class Shard {
         denseExecutor: ThreadExecutor(name: "dense records"),
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
     )
-    /// Searches by time and lists of delayed messages: they work on the thread that fetches need.
+    /// Searches by time, lists of delayed messages and the append times of repeated batches: they
+    /// work on the thread that fetches need.
     private(set) lazy var searches = WorkTurns(eventLoop: eventLoop, underWayMax: 4)
     /// Long changes that clients want of the controllers; used only on the first shard.
     private(set) lazy var longChanges = WorkTurns(eventLoop: eventLoop, underWayMax: 1)

@@ -89,6 +89,26 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `a repetition gets no append time while its address has too many searches`()
+        async throws
+    {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        try await configure(broker, "t", ["message.timestamp.type": "LogAppendTime"])
+        let client = try await broker.client()
+        let batch = try testBatch(["a"], codec: .gzip, producer: (7, 0, 0))
+        #expect(try await ServingTests.produce(client, "t", batch).logAppendTimeMs > 0)
+        try await broker.reference.run { broker in
+            var isFull = false
+            while !isFull {
+                broker.shard.searches.run(for: "127.0.0.1", { _ in }, refused: { isFull = true })
+            }
+        }
+        let again = try await ServingTests.produce(client, "t", batch)
+        #expect(again.errorCode == 0 && again.baseOffset == 0 && again.logAppendTimeMs == -1)
+        try await broker.stop()
+    }
+
     @Test func `a time that only the header tells misleads nobody`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("t")
