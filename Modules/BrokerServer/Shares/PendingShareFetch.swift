@@ -164,6 +164,8 @@ private final class ShareVisit {
     /// What is still wanted.
     private var wish: ShareWish
     private var hasRecords = false
+    /// As in `PendingFetch`: how many batches were read and did not fit.
+    private var wastedReads = 0
     /// In the order of the partitions that were asked.
     private var finds: [Find] = []
     /// Partitions whose answers are missing, and one for the look itself.
@@ -209,7 +211,8 @@ private final class ShareVisit {
 
     private func count(_ find: ShareFind, of leader: ShareLeader) {
         wish.recordsMax -= find.locked.offsetCount
-        if find.isAlone { wish.recordsMax = 0 }
+        if find.isTooLarge { wastedReads += 1 }
+        if find.isAlone || wastedReads >= PendingFetch.wastedReadsMax { wish.recordsMax = 0 }
         wish.bytesMax -= find.records.readableBytes
         if wish.bytesMax < 0, extraBytes == 0 {
             extraBytes = -wish.bytesMax

@@ -21,6 +21,8 @@ struct ShareFind: Sendable {
     var group: RaftGroupID?
     /// As in `ShareStep`: the fetch asks no further partition.
     var isAlone = false
+    /// Whether a batch was read in vain, since the answer has no room for it.
+    var isTooLarge = false
 }
 
 // How records get to members.
@@ -67,7 +69,7 @@ extension ShareLeader {
             case .success where rules.readsCommitted && partition.abortedGone != gone:
                 end(ShareFind())
             case .success(let bytes) where bytes.readableBytes > wish.bytesMax && !isFirst:
-                end(ShareFind())
+                end(ShareFind(isTooLarge: true))
             case .success(let bytes) where bytes.readableBytes > 0:
                 let batches = bytes.recordBatches
                 choose(in: batches, from: next.offset, for: wish, rules) { [self] step in

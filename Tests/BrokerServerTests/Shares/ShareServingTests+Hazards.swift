@@ -207,6 +207,21 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a fetch asks no further partition after three batches did not fit`() async throws {
+        let (broker, client) = try await start(partitions: 5)
+        let large = String(repeating: "l", count: 2_000)
+        for (number, value) in ["a", large, large, large, "e"].enumerated() {
+            try await produce(client, testBatch([value]), to: Int32(number))
+        }
+        let member = try await ShareMember("1", broker)
+        var fetch = member.requests.fetch([0, 1, 2, 3, 4])
+        fetch.maxBytes = 1_000
+        let first = ShareMember.got(try await member.call(fetch))
+        #expect(first == ["ax1"])
+        #expect(try await member.fetch().count == 4)
+        try await broker.stop()
+    }
+
     @Test func `a fetch that finds no memory does not wait until its deadline`() async throws {
         let (broker, _) = try await start()
         let member = try await ShareMember("1", broker)
