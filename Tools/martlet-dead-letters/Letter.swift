@@ -42,8 +42,12 @@ struct Letter: Sendable {
     }
 
     /// Whether it has no copy of its message.
+    ///
+    /// Only share groups make such letters. The reason of a retry is any text of its consumer.
     var isWithoutContent: Bool {
-        history.reason.utf8.reversed().starts(with: DeadLetter.withoutContent.utf8.reversed())
+        guard history.group != nil else { return false }
+        let end = DeadLetter.withoutContent.utf8.reversed()
+        return history.reason.utf8.reversed().starts(with: end)
     }
 
     /// The lines of its history of failures, ready to be printed.

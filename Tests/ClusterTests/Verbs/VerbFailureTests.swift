@@ -120,6 +120,7 @@ extension ClusterTests {
             try await cluster.succeed("topic", "create letters --partitions 1")
             let headers = [
                 "reason=large\(DeadLetter.withoutContent)", "topic=orders", "partition=0",
+                "group=workers",
             ]
             .map { "--header 'martlet-dead-letter-\($0)'" }.joined(separator: " ")
             try await cluster.succeed("produce", "letters \(headers)", input: "\n")
