@@ -112,7 +112,9 @@ struct Produce: ToolCommand {
                 advice: "Written so far: \(Words.count(written, "line"))."
             )
         }
-        if !quiet { Terminal.say("\(Words.count(written, "record")) written to '\(topic)'") }
+        // Without acknowledgements nobody knows whether the brokers have taken them.
+        let fate = acks.value == .none ? "sent" : "written"
+        if !quiet { Terminal.say("\(Words.count(written, "record")) \(fate) to '\(topic)'") }
     }
 
     /// Turns lines into records.
