@@ -10,7 +10,9 @@ extension ClusterTests {
             let oneBroker = shape
             try await TestCluster.run("advice-from", oneBroker) { old in
                 try await TestCluster.run("advice-to", oneBroker) { new in
-                    let (from, named) = ("--from \(old.bootstrap)", "--bootstrap \(old.bootstrap)")
+                    let from = "--from \(old.bootstrap)"
+                    let named = "--bootstrap '\(old.bootstrap)'"
+                    try await old.controllers[0].untilLogged("uses feature level ")
                     try await old.succeed("topic", "create a --config martlet.delay.enable=true")
                     try await old.succeed("produce", "a --header martlet-delay=1h", input: "x\n")
                     let run = try await new.attempt("mirror", "--exit \(from)")

@@ -12,6 +12,7 @@ extension ClusterTests {
 
         @Test func `a creation waits for the quota`() async throws {
             try await TestCluster.run("create-quota", Self.oneBroker) { cluster in
+                try await cluster.controllers[0].untilLogged("uses feature level ")
                 let quota = "quota --client-id martlet-topic --limit controller_mutation_rate=1"
                 try await cluster.succeed("cluster", quota)
                 let created = try await cluster.succeed("topic", "create a b c --partitions 7")
@@ -23,6 +24,7 @@ extension ClusterTests {
             try await TestCluster.run("delete-quota", Self.oneBroker) { cluster in
                 try await cluster.succeed("topic", "create wide --partitions 15")
                 try await cluster.succeed("topic", "create x y z --partitions 1")
+                try await cluster.controllers[0].untilLogged("uses feature level ")
                 let quota = "quota --client-id martlet-topic --limit controller_mutation_rate="
                 try await cluster.succeed("cluster", quota + "1")
                 let deleted = try await cluster.succeed("topic", "delete wide x --yes")
@@ -42,6 +44,7 @@ extension ClusterTests {
                     try await old.succeed("produce", "z", input: "x\n")
                     try await new.succeed("topic", "create other --partitions 1")
                     let limit = "--limit controller_mutation_rate=1"
+                    try await new.controllers[0].untilLogged("uses feature level ")
                     try await new.succeed("cluster", "quota --client-id martlet-mirror \(limit)")
                     try await new.succeed("mirror", "--exit --from \(old.bootstrap)")
                     #expect(try await new.succeed("consume", "z -e") == "x\n")
