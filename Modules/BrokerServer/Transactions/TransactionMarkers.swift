@@ -21,6 +21,8 @@ final class TransactionMarkers: TransactionMarkerSender {
         var attempts = 0
         /// Since when the metadata lack the partition.
         var missingSince: NIODeadline?
+        /// Since when a controller keeps calling metadata current that are behind the transaction.
+        var forgottenSince: NIODeadline?
         /// Whether the last attempt may have gone to a deleted topic of the same name.
         var isInDoubt = false
 
@@ -146,12 +148,19 @@ final class TransactionMarkers: TransactionMarkerSender {
         delivery.ending.newestGroup >= broker.metadata.cluster.nextGroupID
     }
 
-    /// Whether the controllers have just said that they have nothing newer than such metadata.
+    /// Whether the controllers keep saying that they have nothing newer than such metadata.
+    ///
+    /// A former leader says so, too, but not for as long as `deletionPause`.
     private func haveControllersForgotten(_ delivery: Delivery) -> Bool {
-        guard areMetadataBehind(delivery), let time = broker.metadata.lastCurrent else {
+        guard areMetadataBehind(delivery), let time = broker.metadata.lastCurrent,
+            time + Self.pauses.last > .now()
+        else {
+            delivery.forgottenSince = nil
             return false
         }
-        return time + Self.pauses.last > .now()
+        let since = delivery.forgottenSince ?? time
+        delivery.forgottenSince = since
+        return time > since + Self.deletionPause
     }
 
     /// Sends the marker to a new topic of the same name, unless another coordinator has taken over.
@@ -186,7 +195,7 @@ final class TransactionMarkers: TransactionMarkerSender {
                 ? "this broker's metadata lack a topic of that transaction" : "\(error)"
             BrokerLogLines.transactionNotEnded(delivery.ending, reason, broker.logger)
         }
-        if delivery.attempts >= Self.attemptsLogged, haveControllersForgotten(delivery) {
+        if haveControllersForgotten(delivery), delivery.attempts >= Self.attemptsLogged {
             broker.shard.shared.limits.troubles.note(.stalledTransaction)
         }
         let time = NIODeadline.now() + .nanoseconds(min(pause, Self.pauses.last.nanoseconds))

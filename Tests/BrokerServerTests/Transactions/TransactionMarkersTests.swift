@@ -448,7 +448,13 @@ import Testing
         stage.end("gone", newestGroup: broker.metadata.cluster.nextGroupID)
         for _ in 0..<20 { stage.pass(.seconds(10)) }
         #expect(broker.shard.shared.limits.troubles.current().isEmpty, "no controller has answered")
-        broker.metadataWasCurrent(at: .now() + .minutes(10))
+        let first = NIODeadline.now() + .minutes(10)
+        for time in [first, first + .seconds(2)] {
+            broker.metadataWasCurrent(at: time)
+            stage.pass(.seconds(10))
+        }
+        #expect(broker.shard.shared.limits.troubles.current().isEmpty, "it may be a former leader")
+        broker.metadataWasCurrent(at: first + .seconds(6))
         stage.pass(.seconds(10))
         #expect(broker.shard.shared.limits.troubles.current() == [.stalledTransaction])
     }
