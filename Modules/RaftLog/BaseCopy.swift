@@ -104,21 +104,11 @@ public final class BaseCopy: @unchecked Sendable {
             (next, lastTerm) = (row.nextOffset, term)
         }
         let isLast = next == end
-        base = try reading { () throws(DiskError) in try write(isLast: isLast) }
-        return isLast ? nil : next
-    }
-
-    /// Writes what was taken; the answer is the base if these were its last batches.
-    ///
-    /// Without room all of it is removed: the next attempt begins anew, and others need the room.
-    private func write(isLast: Bool) throws(DiskError) -> LogBase? {
-        do throws(DiskError) {
+        base = try reading { () throws(DiskError) in
             try writer.flush()
             return isLast ? try writer.finish() : nil
-        } catch {
-            if error.isOutOfRoom { try writer.discard() }
-            throw error
         }
+        return isLast ? nil : next
     }
 
     private func malformed(_ reason: String) -> RaftLogError {

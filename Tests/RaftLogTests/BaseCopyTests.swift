@@ -207,26 +207,6 @@ import Testing
         #expect(try target.readRecords() == source.records.filter { $0.offset < next })
     }
 
-    @Test func `a copy that finds no room is removed`() throws {
-        let source = try Source()
-        let target = try Harness()
-        try target.create(1001)
-        do {
-            let copy = try Self.begin(source, target)
-            let first = try source.piece(from: 0).bytes
-            let next = try #require(try Self.add(first, to: copy, target))
-            let second = try source.piece(from: next).bytes
-            #expect(target.files.paths.contains { $0.contains(".base/") })
-            target.files.setCapacity(target.files.usedBytes)
-            #expect(throws: RaftLogError.self) { try Self.add(second, to: copy, target) }
-        }
-        #expect(!target.files.paths.contains { $0.contains(".base/") })
-        #expect(target.failure.value == nil)
-        target.files.setCapacity(nil)
-        try Self.install(source, target)
-        #expect(try target.readRecords() == source.records)
-    }
-
     @Test func `a cleaning ends when a copy wants its place`() throws {
         let source = try Source()
         let target = try CleaningTests.fill()
