@@ -86,52 +86,57 @@ struct Create: ToolCommand {
             )
         }
         try await cluster.withClient("martlet-topic") { client in
-            let outcomes = try await createWithinQuota(topics, client)
+            var wait = QuotaWait(of: client, tool: "martlet topic")
             var failures: [(name: String, error: KafkaClientError)] = []
-            for outcome in outcomes {
-                if case .refused(.topicAlreadyExists, _) = outcome.error, ifNotExists {
-                    print("topic '\(outcome.name)' exists already")
-                } else if let error = outcome.error {
-                    failures.append((outcome.name, error))
-                } else if dryRun {
-                    print("topic '\(outcome.name)' could be created")
-                } else if let topic = try await Self.whenLed(outcome.name, client) {
-                    let copies = topic.partitions.first?.replicas.count ?? 0
-                    print(
-                        "created topic '\(topic.name)': "
-                            + Words.count(topic.partitions.count, "partition") + ", "
-                            + Words.count(copies, "replica") + " each"
-                    )
-                    warnOfAcksAll(topic, config)
-                } else {
-                    print("created topic '\(outcome.name)', which this user may not describe")
+            var left = topics
+            while !left.isEmpty {
+                let present = try await client.describe(topics: nil).topics.map(\.name)
+                let all = try await client.create(
+                    topics: left,
+                    validateOnly: dryRun,
+                    missing: Set(left.map(\.name)).subtracting(present)
+                )
+                let waiting = all.filter { QuotaWait.isNeeded(after: $0.error) }
+                let settled = all.filter { !QuotaWait.isNeeded(after: $0.error) }
+                failures += try await tell(settled, client)
+                if !settled.isEmpty { wait.restart() }
+                guard await wait.pause(after: waiting.first?.error) else {
+                    failures += try await tell(waiting, client)
+                    break
                 }
+                left.removeAll { topic in !waiting.contains { $0.name == topic.name } }
             }
-            if failures.count < outcomes.count { await warnOfDeadLetterTopic(config, client) }
+            if failures.count < topics.count { await warnOfDeadLetterTopic(config, client) }
             try end(failures, "create")
         }
     }
 
-    /// Creates the topics; each waits until the timeout while those before it have used up a quota.
-    private func createWithinQuota(
-        _ topics: [NewTopic],
+    /// Prints what has gone well, and returns the rest.
+    private func tell(
+        _ outcomes: [TopicOutcome],
         _ client: ClusterClient
-    ) async throws -> [TopicOutcome] {
-        var wait = QuotaWait(of: client, tool: "martlet topic")
-        var (left, settled) = (topics, [TopicOutcome]())
-        while true {
-            let present = try await client.describe(topics: nil).topics.map(\.name)
-            let outcomes = try await client.create(
-                topics: left,
-                validateOnly: dryRun,
-                missing: Set(left.map(\.name)).subtracting(present)
-            )
-            let waiting = outcomes.filter { QuotaWait.isNeeded(after: $0.error) }
-            settled += outcomes.filter { !QuotaWait.isNeeded(after: $0.error) }
-            if waiting.count < outcomes.count { wait.restart() }
-            guard await wait.pause(after: waiting.first?.error) else { return settled + waiting }
-            left.removeAll { topic in !waiting.contains { $0.name == topic.name } }
+    ) async throws -> [(name: String, error: KafkaClientError)] {
+        var failures: [(name: String, error: KafkaClientError)] = []
+        for outcome in outcomes {
+            if case .refused(.topicAlreadyExists, _) = outcome.error, ifNotExists {
+                print("topic '\(outcome.name)' exists already")
+            } else if let error = outcome.error {
+                failures.append((outcome.name, error))
+            } else if dryRun {
+                print("topic '\(outcome.name)' could be created")
+            } else if let topic = try await Self.whenLed(outcome.name, client) {
+                let copies = topic.partitions.first?.replicas.count ?? 0
+                print(
+                    "created topic '\(topic.name)': "
+                        + Words.count(topic.partitions.count, "partition") + ", "
+                        + Words.count(copies, "replica") + " each"
+                )
+                warnOfAcksAll(topic, config)
+            } else {
+                print("created topic '\(outcome.name)', which this user may not describe")
+            }
         }
+        return failures
     }
 
     /// The topic once every partition has a leader, or as it is when that takes too long.

@@ -10,11 +10,18 @@ extension ClusterTests {
             return shape
         }
 
+        /// Sets the quota; a new cluster takes it only once it has raised its feature level.
+        private func limit(_ client: String, to rate: String, in cluster: TestCluster) async throws
+        {
+            let words = "quota --client-id \(client) --limit controller_mutation_rate=\(rate)"
+            try await eventually("the quota is set") {
+                try await cluster.attempt("cluster", words).isSuccess
+            }
+        }
+
         @Test func `a creation waits for the quota`() async throws {
             try await TestCluster.run("create-quota", Self.oneBroker) { cluster in
-                try await cluster.controllers[0].untilLogged("uses feature level ")
-                let quota = "quota --client-id martlet-topic --limit controller_mutation_rate=1"
-                try await cluster.succeed("cluster", quota)
+                try await limit("martlet-topic", to: "1", in: cluster)
                 let created = try await cluster.succeed("topic", "create a b c --partitions 7")
                 #expect(created.split(separator: "\n").count == 3, "\(created)")
             }
@@ -24,12 +31,10 @@ extension ClusterTests {
             try await TestCluster.run("delete-quota", Self.oneBroker) { cluster in
                 try await cluster.succeed("topic", "create wide --partitions 15")
                 try await cluster.succeed("topic", "create x y z --partitions 1")
-                try await cluster.controllers[0].untilLogged("uses feature level ")
-                let quota = "quota --client-id martlet-topic --limit controller_mutation_rate="
-                try await cluster.succeed("cluster", quota + "1")
+                try await limit("martlet-topic", to: "1", in: cluster)
                 let deleted = try await cluster.succeed("topic", "delete wide x --yes")
                 #expect(deleted == "deleted topic 'wide'\ndeleted topic 'x'\n")
-                try await cluster.succeed("cluster", quota + "0.001")
+                try await limit("martlet-topic", to: "0.001", in: cluster)
                 let late = try await cluster.attempt("topic", "delete y z --yes --timeout 5")
                 #expect(late.errors.contains("waiting for the quota"), "\(late.report)")
                 #expect(late.errors.contains("cannot delete 'z'"), "\(late.report)")
@@ -43,9 +48,7 @@ extension ClusterTests {
                     try await old.succeed("topic", "create z --partitions 1")
                     try await old.succeed("produce", "z", input: "x\n")
                     try await new.succeed("topic", "create other --partitions 1")
-                    let limit = "--limit controller_mutation_rate=1"
-                    try await new.controllers[0].untilLogged("uses feature level ")
-                    try await new.succeed("cluster", "quota --client-id martlet-mirror \(limit)")
+                    try await limit("martlet-mirror", to: "1", in: new)
                     try await new.succeed("mirror", "--exit --from \(old.bootstrap)")
                     #expect(try await new.succeed("consume", "z -e") == "x\n")
                 }
