@@ -65,6 +65,8 @@ public struct ConsumerGroupSettings: Sendable {
     var gatheringTime: TimeAmount = .milliseconds(400)
     /// Different patterns that the members of one group may subscribe with; 100.
     var patternsMax = 100
+    /// Bytes of a pattern that is not ASCII; no topic's name has such characters.
+    static let nonASCIIPatternBytesMax = 255
     /// Processor time for comparing one pattern with all topics; 2 s.
     var patternTimeMax: TimeAmount = .seconds(2)
     /// Topics that a pattern may match, and that the members of a group may name; 10,000.

@@ -91,6 +91,11 @@ extension ConsumerGroupCoordinator {
             return GroupRefusal(.unsupportedAssignor, "The assignors are \(names).")
         }
         guard let pattern = request.subscribedTopicRegex, !pattern.isEmpty else { return nil }
+        // Texts beyond ASCII are slow to hash, and each assignment hashes each member's pattern.
+        let limit = ConsumerGroupSettings.nonASCIIPatternBytesMax
+        if pattern.utf8.count > limit, pattern.utf8.contains(where: { $0 >= 0x80 }) {
+            return GroupRefusal(pattern: "it is longer than \(limit) bytes, and not ASCII")
+        }
         // A long pattern is read only on the thread that compares it with the topics. If it is
         // wrong, a later heartbeat is refused.
         guard NamePattern.isQuickToRead(pattern) else { return nil }

@@ -252,6 +252,7 @@ import Testing
 
     @Test func `what is wrong with a heartbeat is said by name`() async throws {
         let (broker, client) = try await start()
+        let slowToHash = String(repeating: "e\u{301}", count: 100)
         let changes: [(KafkaError, (inout ConsumerGroupHeartbeatRequest) -> Void)] = [
             (.invalidRequest, { $0.memberId = "" }), (.invalidRequest, { $0.memberEpoch = -2 }),
             (.invalidRequest, { $0.memberId = String(repeating: "m", count: 40_000) }),
@@ -260,6 +261,7 @@ import Testing
             (.invalidGroupID, { $0.groupId = "" }),
             (.unsupportedAssignor, { $0.serverAssignor = "mine" }),
             (.invalidRegularExpression, { $0.subscribedTopicRegex = "a(" }),
+            (.invalidRegularExpression, { $0.subscribedTopicRegex = slowToHash }),
             (.unknownMemberID, { $0.memberEpoch = 5 }),
         ]
         for (error, change) in changes {
