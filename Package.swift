@@ -187,8 +187,8 @@ let modules: [Target] = [
     module(
         "Daemon",
         [
-            "Model", "Systemd", "Settings", "Security", "TLS", "Telemetry", lifecycle, signals,
-            logging,
+            "Model", "Systemd", "Settings", "Security", "TLS", "Telemetry", "Cryptography",
+            lifecycle, signals, logging,
         ]
     ),
 
@@ -329,7 +329,7 @@ let tools: [Target] = [
         name: "ToolSupport",
         dependencies: [
             "Model", "KafkaProtocol", "Compression", "KafkaClient", "JournalHistory", "Settings",
-            "TLS", "Wording", nioCore, arguments,
+            "TLS", "Wording", "Cryptography", nioCore, arguments,
         ],
         path: "Tools/ToolSupport",
         swiftSettings: unoptimised

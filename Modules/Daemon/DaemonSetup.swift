@@ -1,3 +1,4 @@
+import Cryptography
 import Glibc
 public import Logging
 import Model
@@ -15,6 +16,7 @@ public enum DaemonSetup {
     ///   lost.
     public static func prepare(identifier: String, identity: [String: String]) -> LogPipeline {
         let isTuned = ProcessTuning.tuneAllocator()
+        Libcrypto.keepUntilTheEnd()
         // A peer that closes its socket must not end the daemon.
         signal(SIGPIPE, SIG_IGN)
         // Data and sockets are nobody else's business.

@@ -1,3 +1,4 @@
+import Glibc
 import Testing
 
 @testable import Cryptography
@@ -16,6 +17,15 @@ import Testing
         #expect(long.count == 64)
         let empty = DigestAlgorithm.sha256.digest(of: [])
         #expect(hex(empty).hasPrefix("e3b0c44298fc1c149afbf4c8996fb924"))
+    }
+
+    @Test func `a login can go on while the process ends`() async {
+        await #expect(processExitsWith: .success) {
+            // What is registered first runs last: after all that libcrypto may register.
+            _ = atexit { _ = DigestAlgorithm.sha512.key(ofPassword: [1], salt: [2], iterations: 1) }
+            Libcrypto.keepUntilTheEnd()
+            _ = DigestAlgorithm.sha512.digest(of: [1])
+        }
     }
 
     @Test func `keyed hashes are those of RFC 4231`() {

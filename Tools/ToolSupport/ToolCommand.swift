@@ -1,4 +1,5 @@
 public import ArgumentParser
+import Cryptography
 import Glibc
 public import KafkaClient
 import KafkaProtocol
@@ -109,6 +110,7 @@ extension ToolCommand {
     public static func start() async {
         // A reader that went away ends the tool quietly, as it ends cat.
         signal(SIGPIPE, SIG_DFL)
+        Libcrypto.keepUntilTheEnd()
         if CommandLine.arguments.dropFirst() == ["--summary"] {
             print(configuration.abstract)
             return
