@@ -439,7 +439,8 @@ struct Delete: ToolCommand {
         for (topic, places) in zip(topics, places) {
             let known = places.compactMap { sizes[$0] }
             let size = known.isEmpty ? "-" : Words.bytes(Int(known.reduce(0, +)))
-            table.add([topic.name, "\(topic.partitions.count)", size])
+            // A topic that the user may not describe is not empty for that.
+            table.add([topic.name, topic.error == nil ? "\(places.count)" : "?", size])
         }
         print(table.text, terminator: "")
         let count = Words.count(topics.count, "topic")
