@@ -18,6 +18,9 @@ enum GroupName {
     /// A table that grows or is listed does that for all of its names at once.
     private static let nonASCIIBytesMax = 255
 
+    /// Whether a name is not ASCII: even a short one can take 20 microseconds for each look-up.
+    static func isSlowToHash(_ name: String) -> Bool { !name.utf8Span.isKnownASCII }
+
     /// Whether a name is ASCII, or else short and in Normalization Form C.
     static func isAllowed(_ name: String) -> Bool {
         guard name.utf8.contains(where: { $0 >= 0x80 }) else { return true }

@@ -313,11 +313,13 @@ extension OffsetsPartition {
         guard wakeAt <= now.uptime, case .active = phase else { return }
         wakeAt = .distantFuture
         var left = ConsumerGroupSettings.timeoutsPerTick
-        for id in Array(groups.keys) {
-            guard let due = groups[id]?.wakeAt else { continue }
+        // Only groups that are due are looked up: that hashes the name.
+        let deadlines: [(String, NIODeadline)] = groups.map { ($0.key, $0.value.wakeAt) }
+        for (id, due) in deadlines {
             if due <= now.uptime, left > 0 {
+                guard groups[id] != nil else { continue }
                 let actions = withGroup(id, now) { $0.tick(now) }
-                if !actions.isEmpty { left -= 1 }
+                if !actions.isEmpty || GroupName.isSlowToHash(id) { left -= 1 }
                 perform(actions, of: id)
                 forgetIfIdle(id)
             } else {

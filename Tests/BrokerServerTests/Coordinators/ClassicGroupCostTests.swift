@@ -28,6 +28,20 @@ import Testing
         #expect(group.topicsInUse(among: ["b"]) == nil)
     }
 
+    @Test(arguments: [("g", 0), ("\u{1f82}", 50)])
+    func `a tick looks up only some of the names that are slow to hash`(name: String, rest: Int) {
+        let driver = OffsetsPartitionDriver()
+        driver.log.lead(term: 1)
+        var client = ClassicGroupDriver()
+        // Each client is given a member id, and never comes back with it.
+        for number in 0..<150 { driver.table.join("\(name)\(number)", client.request()) { _ in } }
+        #expect(driver.table.states.count == 150)
+        driver.wait(seconds: 60)
+        #expect(driver.table.states.count == rest)
+        driver.wait(seconds: 0)
+        #expect(driver.table.states.isEmpty)
+    }
+
     @Test func `a large group that cannot be converted is not tried again at once`() throws {
         let driver = ModernGroupDriver()
         var request = driver.joinRequest("")
