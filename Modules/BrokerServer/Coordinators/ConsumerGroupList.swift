@@ -26,16 +26,18 @@ extension ClassicGroup.State {
 
 /// The groups of one partition of `__consumer_offsets` at one moment.
 struct ConsumerGroupList: Sendable {
-    let live: [String: ClassicGroup]
-    let modern: [String: (kind: ModernGroupKind, state: GroupState)]
-    let stored: [String: StoredGroups.Group]
+    let live: NameTable<ClassicGroup>
+    let modern: NameTable<(kind: ModernGroupKind, state: GroupState)>
+    let stored: NameTable<StoredGroups.Group>
 
     /// At least as many as there are.
     var count: Int { live.count + modern.count + stored.count }
 
     /// Every group, in the order of their names; `type` is Kafka's name for its kind.
     func list() -> [(id: String, type: String, protocolType: String, state: GroupState)] {
-        Set(live.keys).union(modern.keys).union(stored.keys).sortedByBytes().map { id in
+        var names = NameTable<Void>()
+        for name in live.keys + modern.keys + stored.keys { names[name] = () }
+        return names.keys.sortedByBytes().map { id in
             if let (kind, state) = modern[id] { return (id, kind.rawValue, kind.rawValue, state) }
             return (id, "classic", live[id]?.protocolType ?? "", live[id]?.state.shown ?? .empty)
         }

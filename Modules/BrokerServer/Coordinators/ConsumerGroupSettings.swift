@@ -48,8 +48,6 @@ public struct ConsumerGroupSettings: Sendable {
     /// How often groups are looked through for expired offsets; 10 min.
     public var offsetsCheckInterval: TimeAmount = .minutes(10)
     /// Groups of one partition that a tick changes for a deadline; the others wait for the next.
-    ///
-    /// A group whose name is slow to hash counts also if nothing has to be written or answered.
     static let timeoutsPerTick = 100
     /// Bytes of the ids of a member, its instance and its rack where the coordinator assigns.
     static let nameBytesMax = 1_024

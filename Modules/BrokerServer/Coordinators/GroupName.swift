@@ -18,9 +18,6 @@ enum GroupName {
     /// A table that grows or is listed does that for all of its names at once.
     private static let nonASCIIBytesMax = 255
 
-    /// Whether a name is not ASCII: even a short one can take 20 microseconds for each look-up.
-    static func isSlowToHash(_ name: String) -> Bool { !name.utf8Span.isKnownASCII }
-
     /// Whether a name is ASCII, or else short and in Normalization Form C.
     static func isAllowed(_ name: String) -> Bool {
         guard name.utf8.contains(where: { $0 >= 0x80 }) else { return true }
@@ -35,9 +32,7 @@ extension OffsetsPartition {
         guard !GroupName.isAllowed(name) else { return true }
         // Only the coordinator knows all that is stored; the client is told to look for it.
         guard unavailable == nil else { return true }
-        return store.groups.index(forKey: name).map {
-            store.groups.keys[$0].utf8.elementsEqual(name.utf8)
-        } ?? false
+        return store.groups[name] != nil
     }
 }
 

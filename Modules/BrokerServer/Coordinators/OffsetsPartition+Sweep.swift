@@ -17,7 +17,7 @@ extension OffsetsPartition {
     func deleteOffsets(ofTopics names: Set<String>) {
         guard case .active = phase else { return }
         // Offsets without a stamp cannot wait: they would count for a new topic of the same name.
-        let old = store.groups.filter { $0.value.unstampedCount > 0 }.keys
+        let old = store.groups.filter { $0.value.unstampedCount > 0 }.map(\.key)
         writeTombstones(
             old.flatMap { store.tombstones(of: $0) { $1 == nil && names.contains($0) } }
         )
@@ -38,7 +38,7 @@ extension OffsetsPartition {
     func sweepGroup() -> Int {
         if sweep.groups.isEmpty, let next = nextSweep {
             (sweep, nextSweep) = (next, nil)
-            sweep.groups = Array(store.groups.keys)
+            sweep.groups = store.groups.keys
         }
         guard let id = sweep.groups.popLast(), let count = store.groups[id]?.offsetCount else {
             return 1

@@ -43,11 +43,11 @@ final class OffsetsPartition {
     /// The partition's replica.
     private(set) weak var log: (any OffsetsLog)?
     /// The classic groups that are coordinated here, by name.
-    private(set) var groups: [String: ClassicGroup] = [:]
+    private(set) var groups = NameTable<ClassicGroup>()
     /// The other groups; no name is in both tables.
-    var modern: [String: LiveModernGroup] = [:]
+    var modern = NameTable<LiveModernGroup>()
     /// Their changes that are not committed yet.
-    var modernWrites: [String: GroupWrites] = [:]
+    var modernWrites = NameTable<GroupWrites>()
     /// None of them has anything due before this.
     var modernWakeAt = NIODeadline.distantFuture
     var surroundings = ModernGroupSurroundings()
@@ -57,9 +57,9 @@ final class OffsetsPartition {
     /// Tells which topics are deleted, as far as this broker's metadata say now.
     let isTopicDeleted: () -> IsTopicDeleted
     /// Offsets on their way into the log, by group: a tombstone behind one would delete it.
-    var committing: [String: [OffsetPlace: CommitsUnderWay]] = [:]
+    var committing = NameTable<[OffsetPlace: CommitsUnderWay]>()
     /// The room that was given to them, by group.
-    var committingBytes: [String: Int] = [:]
+    var committingBytes = NameTable<Int>()
     /// The connections on which members and producers have committed.
     var lateCommits = LateCommits()
 
@@ -190,7 +190,7 @@ extension OffsetsPartition: CoordinatorPartition {
     private func unload(to next: CoordinatorPhase) {
         phase = next
         let dropped = groups
-        (groups, modern, modernWrites, room) = ([:], [:], [:], GroupRoom())
+        (groups, modern, modernWrites, room) = (NameTable(), NameTable(), NameTable(), GroupRoom())
         (wakeAt, modernWakeAt) = (.distantFuture, .distantFuture)
         (sweep, nextSweep) = (OffsetsSweep(), nil)
         for var group in dropped.values { perform(group.die(.notCoordinator), of: group.id) }
@@ -313,13 +313,12 @@ extension OffsetsPartition {
         guard wakeAt <= now.uptime, case .active = phase else { return }
         wakeAt = .distantFuture
         var left = ConsumerGroupSettings.timeoutsPerTick
-        // Only groups that are due are looked up: that hashes the name.
         let deadlines: [(String, NIODeadline)] = groups.map { ($0.key, $0.value.wakeAt) }
         for (id, due) in deadlines {
             if due <= now.uptime, left > 0 {
                 guard groups[id] != nil else { continue }
                 let actions = withGroup(id, now) { $0.tick(now) }
-                if !actions.isEmpty || GroupName.isSlowToHash(id) { left -= 1 }
+                if !actions.isEmpty { left -= 1 }
                 perform(actions, of: id)
                 forgetIfIdle(id)
             } else {
@@ -474,7 +473,7 @@ extension OffsetsPartition {
 
     /// The groups as they are now, to be listed on any thread.
     var listing: ConsumerGroupList {
-        let others = modern.mapValues { ($0.group.kind, $0.group.state) }
+        let others = modern.mapValues { (kind: $0.group.kind, state: $0.group.state) }
         return ConsumerGroupList(live: groups, modern: others, stored: store.groups)
     }
 }

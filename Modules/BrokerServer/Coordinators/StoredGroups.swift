@@ -67,9 +67,9 @@ struct StoredGroups: Equatable, Sendable {
     /// Its offsets never expire: without them all old letters would be sent back once more.
     static let deadLetterGroup = "martlet-dead-letters"
 
-    private(set) var groups: [String: Group] = [:]
+    private(set) var groups = NameTable<Group>()
     /// For which partitions of which groups each open transaction has offsets, by its producer.
-    private(set) var transactions: [Int64: [String: Set<Place>]] = [:]
+    private(set) var transactions: [Int64: NameTable<Set<Place>>] = [:]
 
     /// Takes the next committed record.
     mutating func apply(_ record: OffsetsRecord) {
@@ -114,12 +114,12 @@ struct StoredGroups: Equatable, Sendable {
             offset: committed,
             record: offset
         )
-        transactions[producer, default: [:]][id, default: []].insert(place)
+        transactions[producer, default: NameTable()][id, default: []].insert(place)
     }
 
     /// Ends a producer's transaction: its offsets are the groups' now, or are forgotten.
     mutating func endTransaction(of producer: Int64, isCommit: Bool) {
-        for (id, places) in transactions.removeValue(forKey: producer) ?? [:] {
+        for (id, places) in transactions.removeValue(forKey: producer) ?? NameTable() {
             for place in places {
                 guard let ended = groups[id]?.pending[place]?.removeValue(forKey: producer) else {
                     continue

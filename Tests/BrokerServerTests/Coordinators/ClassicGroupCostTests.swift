@@ -28,18 +28,15 @@ import Testing
         #expect(group.topicsInUse(among: ["b"]) == nil)
     }
 
-    @Test(arguments: [("g", 0), ("\u{1f82}", 50)])
-    func `a tick looks up only some of the names that are slow to hash`(name: String, rest: Int) {
-        let driver = OffsetsPartitionDriver()
-        driver.log.lead(term: 1)
-        var client = ClassicGroupDriver()
-        // Each client is given a member id, and never comes back with it.
-        for number in 0..<150 { driver.table.join("\(name)\(number)", client.request()) { _ in } }
-        #expect(driver.table.states.count == 150)
-        driver.wait(seconds: 60)
-        #expect(driver.table.states.count == rest)
-        driver.wait(seconds: 0)
-        #expect(driver.table.states.isEmpty)
+    @Test func `names of groups are looked up by their bytes, and are not normalized`() {
+        var table = NameTable<[Int]>()
+        table["caf\u{E9}", default: []].append(1)
+        table["cafe\u{301}", default: []].append(2)
+        table["caf\u{E9}"]?.append(3)
+        #expect(table.sortedByKeyBytes().map(\.value) == [[2], [1, 3]])
+        // Swift does not know of a part of such a text that it is ASCII.
+        table[String("a name of more than 15 bytes\u{E9}".dropLast())] = [4]
+        #expect(table.removeValue(forKey: "a name of more than 15 bytes") == [4])
     }
 
     @Test func `a large group that cannot be converted is not tried again at once`() throws {

@@ -254,7 +254,7 @@ extension OffsetsPartition {
         for live in modern.values {
             if live.group.wakeAt <= now.uptime, left > 0 {
                 let late = change(live) { $0.expire($1.now) }
-                if !late.isEmpty || GroupName.isSlowToHash(live.group.id) { left -= 1 }
+                if !late.isEmpty { left -= 1 }
                 noteRemoval(of: late, from: live.group.id)
             }
             modernWakeAt = min(modernWakeAt, live.group.wakeAt)
