@@ -145,8 +145,7 @@ extension MembershipStep {
                 return mayChange ? addAnotherVoter(target, group) : .wait(.noMajority)
             }
             // A group that is to outlast the loss of a replica never depends on a single one.
-            // A leader in the way first hands over: its log may be damaged.
-            if rest.count == 1, target.voters.count > 2, voter != group.own {
+            if rest.count == 1, target.voters.count > 2 {
                 let step = addAnotherVoter(target, group)
                 guard step == .wait(.noMajority), let node = target.notStarted.first else {
                     return step

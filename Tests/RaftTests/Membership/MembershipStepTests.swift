@@ -115,13 +115,6 @@ import Testing
         #expect(next(target, group([1, 2])) == .change([.init(.addLearnerNode, 5)]))
         #expect(next(target, group([1, 2], learners: [5])) == .change([.init(.addNode, 5)]))
         #expect(next(target, group([1, 2, 5])) == .change([.init(.removeNode, 2)]))
-        let leaderGoes = MembershipTarget(
-            voters: [2, 5, 4],
-            exchanges: [.init(joining: [5, 4], leaving: [1])],
-            notStarted: [4],
-            removedFirst: [1]
-        )
-        #expect(next(leaderGoes, group([1, 2])) == .transfer(2))
     }
 
     @Test func `the last voter in the way gets a second one, and hands over to it`() {
