@@ -255,12 +255,13 @@ import Testing
     @Test func `a deletion that has failed is not confirmed when it is ordered again`() async throws
     {
         let broker = try await TestBroker.start()
-        _ = await start(broker, try await order(broker))
+        #expect(error(await start(broker, try await order(broker))) == nil)
         #expect(error(await stop(broker)) == nil)
         // What the replica has written is stored first, so that the fault hits the deletion.
         let log = try await broker.reference.run { $0.manager.directory }
         await withCheckedContinuation { done in log.submit([]) { _ in done.resume() } }
-        broker.files.fail(.write, path: ".wal")
+        // The housekeeper may meet one of the faults while it prepares the next file.
+        for _ in 0..<3 { broker.files.fail(.write, path: ".wal") }
         #expect(error(await stop(broker, purge: true)) != nil)
         #expect(error(await stop(broker, purge: true)) != nil)
         try await broker.stop()
