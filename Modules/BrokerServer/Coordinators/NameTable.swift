@@ -1,21 +1,22 @@
+/// A name that a client has chosen, as a key: it is hashed and compared by its bytes.
+struct NameKey: Hashable {
+    let text: String
+
+    static func == (one: NameKey, other: NameKey) -> Bool { one.text.hasBytes(of: other.text) }
+
+    func hash(into hasher: inout Hasher) {
+        var text = text
+        text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
+    }
+}
+
 /// A dictionary by names that clients choose, which hashes and compares their bytes.
 ///
 /// A dictionary with `String` keys normalizes a name that is not ASCII for each look-up. A client
 /// can choose one for which that takes 20 microseconds, and a request may look it up for each of
 /// its partitions.
 struct NameTable<Value> {
-    private struct Key: Hashable {
-        let text: String
-
-        static func == (one: Key, other: Key) -> Bool { one.text.hasBytes(of: other.text) }
-
-        func hash(into hasher: inout Hasher) {
-            var text = text
-            text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
-        }
-    }
-
-    private var entries: [Key: Value] = [:]
+    private var entries: [NameKey: Value] = [:]
 
     init() {}
 
@@ -30,21 +31,21 @@ struct NameTable<Value> {
 
     // Both subscripts change a value in place: a copy of a group's offsets would take long.
     subscript(name: String) -> Value? {
-        get { entries[Key(text: name)] }
-        _modify { yield &entries[Key(text: name)] }
+        get { entries[NameKey(text: name)] }
+        _modify { yield &entries[NameKey(text: name)] }
     }
 
     subscript(name: String, default make: @autoclosure () -> Value) -> Value {
-        get { entries[Key(text: name), default: make()] }
-        _modify { yield &entries[Key(text: name), default: make()] }
+        get { entries[NameKey(text: name), default: make()] }
+        _modify { yield &entries[NameKey(text: name), default: make()] }
     }
 
     mutating func updateValue(_ value: Value, forKey name: String) -> Value? {
-        entries.updateValue(value, forKey: Key(text: name))
+        entries.updateValue(value, forKey: NameKey(text: name))
     }
 
     mutating func removeValue(forKey name: String) -> Value? {
-        entries.removeValue(forKey: Key(text: name))
+        entries.removeValue(forKey: NameKey(text: name))
     }
 
     mutating func shrinkIfSparse() { entries.shrinkIfSparse() }

@@ -36,18 +36,6 @@ struct TransactionConfirmations {
         var waiting: [Waiting]
     }
 
-    /// A transactional id as a key, by its bytes: a client can make a `String` slow to hash.
-    private struct Name: Hashable {
-        let id: String
-
-        static func == (one: Name, other: Name) -> Bool { one.id.hasBytes(of: other.id) }
-
-        func hash(into hasher: inout Hasher) {
-            var text = id
-            text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
-        }
-    }
-
     /// An idempotent producer has at most five requests under way, and may have sent them again.
     private static let waitingMax = 20
     /// How many questions of produces may wait beside the first one of each producer.
@@ -58,7 +46,7 @@ struct TransactionConfirmations {
     private static let keptIDBytesMax = 512
 
     /// By producer and transactional id; no inner table is empty.
-    private var pending: [Int64: [Name: Pending]] = [:]
+    private var pending: [Int64: [NameKey: Pending]] = [:]
     /// How many questions `pending` has.
     private var pendingCount = 0
     private var lastNumber: UInt64 = 0
@@ -78,8 +66,8 @@ struct TransactionConfirmations {
     /// Whether something of a producer waits under a transactional id; under any if that is empty.
     func contains(_ producerID: Int64, as id: @autoclosure () -> String) -> Bool {
         guard !pending.isEmpty, let all = pending[producerID] else { return false }
-        let name = Name(id: id())
-        return name.id.isEmpty || all[name] != nil
+        let name = NameKey(text: id())
+        return name.text.isEmpty || all[name] != nil
     }
 
     /// Whose transaction a producer was confirmed for by this leader; nil if that is not known.
@@ -110,9 +98,9 @@ struct TransactionConfirmations {
         at now: NIODeadline = .now(),
         _ enter: @escaping (KafkaError) -> Void
     ) -> Wait {
-        var name = Name(id: question.transactionalID)
+        var name = NameKey(text: question.transactionalID)
         // A batch outside of transactions has no id: it only waits behind its producer's others.
-        if name.id.isEmpty, let other = pending[question.producerID]?.keys.first { name = other }
+        if name.text.isEmpty, let other = pending[question.producerID]?.keys.first { name = other }
         guard var known = pending[question.producerID]?.removeValue(forKey: name) else {
             guard !isOneTooMany(question) else { return .refused }
             pendingCount += 1
@@ -160,7 +148,7 @@ struct TransactionConfirmations {
         _ number: UInt64,
         at now: NIODeadline = .now()
     ) -> Answer {
-        let (producerID, name) = (question.producerID, Name(id: question.transactionalID))
+        let (producerID, name) = (question.producerID, NameKey(text: question.transactionalID))
         guard let known = pending[producerID]?[name], known.number == number else { return .stale }
         guard error == .none, known.isVoid else {
             pending[producerID]?[name] = nil
