@@ -4,8 +4,8 @@ import Model
 ///
 /// In Swift, texts with different bytes can be equal, such as "é" as one code point and as two.
 /// Kafka compares bytes, and so does the choice of the coordinator. Only one of such texts is in
-/// Normalization Form C. The others are refused, so two groups never share a key in a dictionary.
-/// The same holds for transactional ids.
+/// Normalization Form C. The others are refused: access rules, settings and tools take them for
+/// the same name. The same holds for transactional ids.
 enum GroupName {
     /// What a client is told of a name that is not allowed.
     static let refusal =
@@ -41,7 +41,6 @@ extension TransactionsPartition {
     func admits(_ id: String) -> Bool {
         // Only the coordinator knows all that is stored; the client is told to look for it.
         guard unavailable == nil else { return true }
-        guard let place = store.index(forKey: id) else { return GroupName.isAllowed(id) }
-        return store.keys[place].utf8.elementsEqual(id.utf8)
+        return store[id] != nil || GroupName.isAllowed(id)
     }
 }

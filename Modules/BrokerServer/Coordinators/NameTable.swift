@@ -50,6 +50,13 @@ struct NameTable<Value> {
 
     mutating func shrinkIfSparse() { entries.shrinkIfSparse() }
 
+    /// The names of some entries, in the order of their bytes.
+    func sortedKeys(where isWanted: (String, Value) -> Bool) -> [String] {
+        var names: [String] = []
+        for (name, value) in entries where isWanted(name.text, value) { names.append(name.text) }
+        return names.sortedByBytes()
+    }
+
     func mapValues<Other>(_ transform: (Value) -> Other) -> NameTable<Other> {
         var other = NameTable<Other>()
         for (name, value) in self { other[name] = transform(value) }

@@ -102,7 +102,7 @@ enum TransactionListHandlers {
 
     private static func response(
         to request: ListTransactionsRequest,
-        _ stored: [[String: TransactionMetadata]],
+        _ stored: [NameTable<TransactionMetadata>],
         _ access: ClientAccess,
         _ now: Int64
     ) -> ListTransactionsResponse {

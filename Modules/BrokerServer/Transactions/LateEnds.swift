@@ -8,7 +8,7 @@ import NIOCore
 /// once: a client that still listens there asks again.
 struct LateEnds {
     /// By transactional id: `trustedSince` of the newest connection that has added partitions.
-    private var newest: [String: NIODeadline] = [:]
+    private var newest = NameTable<NIODeadline>()
 
     /// Notes a request whose turn has come; false if it may be meant for an earlier transaction.
     ///

@@ -11,7 +11,7 @@ import Model
 struct RenewedProducers {
     private let followsRecovery: Bool
     /// The transactional ids that have got their producer id in this term.
-    private var renewed: Set<String> = []
+    private var renewed: Set<NameKey> = []
 
     init(in term: Term = 0) { followsRecovery = term.followsRecovery }
 
@@ -31,7 +31,7 @@ struct RenewedProducers {
         }
         // By now, a known transaction is aborted under the old producer id.
         guard case .initialize(_, nil, _) = request, case .write(var next, _) = step,
-            !renewed.contains(id)
+            !renewed.contains(NameKey(text: id))
         else { return step }
         guard let freshID else { return .needsProducerID }
         // Flink takes epoch 0 for an unused id, and there it stops aborting its old transactions.
@@ -43,6 +43,7 @@ struct RenewedProducers {
     mutating func note(_ id: String, from old: TransactionMetadata?, to new: TransactionMetadata?) {
         guard followsRecovery, old?.producer.id != new?.producer.id else { return }
         // The end of a transaction may bring a producer id that was chosen before the recovery.
-        if new?.state == .empty { renewed.insert(id) } else { renewed.remove(id) }
+        let key = NameKey(text: id)
+        if new?.state == .empty { renewed.insert(key) } else { renewed.remove(key) }
     }
 }

@@ -133,7 +133,7 @@ final class TransactionCoordinator {
     }
 
     /// What is stored of all ids here, and whether some are not known yet.
-    var listing: (stored: [[String: TransactionMetadata]], isLoading: Bool) {
+    var listing: (stored: [NameTable<TransactionMetadata>], isLoading: Bool) {
         let sorted = partitions.values.sorted { $0.partition < $1.partition }
         return (
             sorted.filter { $0.unavailable == nil }.map(\.store),

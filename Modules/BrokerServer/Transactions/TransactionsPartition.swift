@@ -29,7 +29,7 @@ final class TransactionsPartition {
     /// Whether this broker coordinates the ids.
     private(set) var phase = CoordinatorPhase.away
     /// What is stored of each transactional id: a function of the committed records.
-    private(set) var store: [String: TransactionMetadata] = [:]
+    private(set) var store = NameTable<TransactionMetadata>()
     /// Records that could not be read: from a newer release, or damaged.
     private(set) var unreadableRecords = 0
     /// Called when this broker has begun to coordinate the ids.
@@ -47,17 +47,17 @@ final class TransactionsPartition {
     private var room = TransactionalIDRoom()
     private var comingRoom = TransactionalIDRoom()
     /// The ids with a change under way; the value is true if that change only adds partitions.
-    private var changing: [String: Bool] = [:]
-    private var parked: [String: Deque<Job>] = [:]
+    private var changing = NameTable<Bool>()
+    private var parked = NameTable<Deque<Job>>()
     private var parkedCount = 0
     private var lateEnds = LateEnds()
     private var renewed = RenewedProducers()
     /// When each open transaction times out.
-    private var deadlines: [String: NIODeadline] = [:]
+    private var deadlines = NameTable<NIODeadline>()
     /// The partitions that have not committed the end of their transaction yet, by id.
-    private var pendingMarkers: [String: PartitionsByTopic] = [:]
+    private var pendingMarkers = NameTable<PartitionsByTopic>()
     /// Until when the questions of partitions may wait for these markers, by id.
-    private var markersDue: [String: NIODeadline] = [:]
+    private var markersDue = NameTable<NIODeadline>()
     /// The last number that a marker was given.
     private var markerNumber: UInt64 = 0
     private var nextTimeoutCheck = NIODeadline.distantFuture
@@ -137,7 +137,7 @@ extension TransactionsPartition: CoordinatorPartition {
     }
 
     func restore(_ batches: [[UInt8]]) {
-        (store, room) = ([:], TransactionalIDRoom())
+        (store, room) = (NameTable(), TransactionalIDRoom())
         for batch in batches { replay(batch) }
     }
 
@@ -153,25 +153,25 @@ extension TransactionsPartition: CoordinatorPartition {
         nextExpirationCheck = now + settings.expirationCheckInterval
         loaded(self)
         // The former coordinator may not have sent its markers.
-        let open = store.filter { $0.value.state == .ongoing || $0.value.state.isPrepared }
-        for id in open.keys.sortedByBytes() { follow(id) }
+        let open = store.sortedKeys { _, one in one.state == .ongoing || one.state.isPrepared }
+        for id in open { follow(id) }
     }
 
     func stopped() {
         unload(to: .away)
-        (store, room) = ([:], TransactionalIDRoom())
+        (store, room) = (NameTable(), TransactionalIDRoom())
     }
 
     /// Forgets what belongs to a term; whoever waits must look for the coordinator again.
     private func unload(to next: CoordinatorPhase) {
         phase = next
-        changing = [:]
-        deadlines = [:]
+        changing = NameTable()
+        deadlines = NameTable()
         lateEnds = LateEnds()
         renewed = RenewedProducers()
-        (pendingMarkers, markersDue) = ([:], [:])
+        (pendingMarkers, markersDue) = (NameTable(), NameTable())
         let dropped = parked
-        (parked, parkedCount) = ([:], 0)
+        (parked, parkedCount) = (NameTable(), 0)
         for (_, jobs) in dropped.sortedByKeyBytes() {
             for job in jobs { job.refuse(.notCoordinator) }
         }
@@ -448,7 +448,7 @@ extension TransactionsPartition {
         guard case .active = phase else { return }
         let now = surroundings.clock().uptime
         if parkedCount > 0 { endWaits(at: now) }
-        for id in pendingMarkers.filter({ $0.value.isEmpty }).keys.sortedByBytes() { complete(id) }
+        for id in pendingMarkers.sortedKeys(where: { _, left in left.isEmpty }) { complete(id) }
         if now >= nextTimeoutCheck {
             nextTimeoutCheck = now + settings.timeoutCheckInterval
             abortOverdue(at: now)
@@ -473,7 +473,7 @@ extension TransactionsPartition {
     }
 
     private func abortOverdue(at now: NIODeadline) {
-        for id in deadlines.filter({ $0.value <= now }).keys.sortedByBytes() where isFree(id) {
+        for id in deadlines.sortedKeys(where: { _, due in due <= now }) where isFree(id) {
             guard let metadata = store[id] else { continue }
             let report: (TransactionAnswer) -> Void = { [weak self] answer in
                 if answer.error == .none { self?.timedOut(id, metadata) }
@@ -486,10 +486,10 @@ extension TransactionsPartition {
     private func forgetUnused() {
         guard let now = surroundings.clock().retentionTime else { return }
         let oldest = now - settings.idExpiration.nanoseconds / 1_000_000
-        let unused = store.filter { id, metadata in
+        let unused = store.sortedKeys { id, metadata in
             metadata.updated < oldest && metadata.state != .ongoing && isFree(id)
         }
-        for id in unused.keys.sortedByBytes().prefix(Self.expiredMax) {
+        for id in unused.prefix(Self.expiredMax) {
             write(nil, of: id) { _ in }
         }
     }

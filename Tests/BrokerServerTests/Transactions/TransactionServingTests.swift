@@ -190,7 +190,11 @@ import Testing
         driver.log.lead(term: 1)
         #expect(!driver.table.admits("e\u{301}"))
         _ = driver.initialize(of: "e\u{301}")
-        #expect(driver.table.admits("e\u{301}") && !driver.table.admits("\u{E9}"))
+        #expect(driver.table.admits("e\u{301}") && !driver.table.admits("e\u{341}"))
+        // The normal form is another id, as in Kafka.
+        #expect(driver.table.admits("\u{E9}") && driver.table.store["\u{E9}"] == nil)
+        _ = driver.initialize(of: "\u{E9}")
+        #expect(driver.table.store.count == 2)
     }
 
     @Test func `a marker of a client does not shut the coordinator out`() async throws {
