@@ -53,7 +53,7 @@ final class TransactionsPartition {
     private var lateEnds = LateEnds()
     private var renewed = RenewedProducers()
     /// When each open transaction times out.
-    private var deadlines = NameTable<NIODeadline>()
+    private var deadlines = TransactionDeadlines()
     /// The partitions that have not committed the end of their transaction yet, by id.
     private var pendingMarkers = NameTable<PartitionsByTopic>()
     /// Until when the questions of partitions may wait for these markers, by id.
@@ -166,7 +166,7 @@ extension TransactionsPartition: CoordinatorPartition {
     private func unload(to next: CoordinatorPhase) {
         phase = next
         changing = NameTable()
-        deadlines = NameTable()
+        deadlines = TransactionDeadlines()
         lateEnds = LateEnds()
         renewed = RenewedProducers()
         (pendingMarkers, markersDue) = (NameTable(), NameTable())
@@ -451,8 +451,9 @@ extension TransactionsPartition {
         for id in pendingMarkers.sortedKeys(where: { _, left in left.isEmpty }) { complete(id) }
         if now >= nextTimeoutCheck {
             nextTimeoutCheck = now + settings.timeoutCheckInterval
-            abortOverdue(at: now)
+            deadlines.check(at: now)
         }
+        abortOverdue(at: now)
         if now >= nextExpirationCheck {
             nextExpirationCheck = now + settings.expirationCheckInterval
             forgetUnused()
@@ -473,7 +474,7 @@ extension TransactionsPartition {
     }
 
     private func abortOverdue(at now: NIODeadline) {
-        for id in deadlines.sortedKeys(where: { _, due in due <= now }) where isFree(id) {
+        for id in deadlines.takeOverdue(at: now) where isFree(id) {
             guard let metadata = store[id] else { continue }
             let report: (TransactionAnswer) -> Void = { [weak self] answer in
                 if answer.error == .none { self?.timedOut(id, metadata) }

@@ -281,6 +281,21 @@ import Testing
         #expect(state(behind) == .prepareAbort)
     }
 
+    @Test func `a tick aborts only some of many transactions, and none that has begun since`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        for number in 0..<150 { _ = driver.begin(of: "a\(number)") }
+        let last = driver.begin()
+        func openCount() -> Int { driver.table.store.values.filter { $0.state == .ongoing }.count }
+        driver.wait(milliseconds: 60_000)
+        #expect(openCount() == 51 && state(driver) == .ongoing)
+        _ = driver.end(last)
+        driver.markers.commitAll()
+        _ = driver.begin()
+        driver.wait(milliseconds: 100)
+        #expect(openCount() == 1 && state(driver) == .ongoing)
+    }
+
     @Test func `an end that the log has no room for is noted later`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
