@@ -21,6 +21,7 @@ extension ClusterController {
         _ request: RegisterBrokerRequest,
         of id: BrokerID
     ) async throws(Refusal) -> RegisterBrokerResponse {
+        await waitForFirstLevel(request)
         _ = try requireLeaderState()
         try requireFeatures(of: id, level: request.featureLevel)
         let registration = BrokerRegistration(

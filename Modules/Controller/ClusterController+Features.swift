@@ -36,6 +36,19 @@ extension ClusterController {
         }
     }
 
+    /// Holds the first brokers of a new cluster back until its level has risen, or cannot rise.
+    ///
+    /// A broker serves clients once it is registered. At level 1 it would refuse quotas, users,
+    /// compaction and more, with errors after which clients do not try again.
+    func waitForFirstLevel(_ request: RegisterBrokerRequest) async {
+        guard configuration.raisesFeatureLevel, request.featureLevel ?? 1 >= FeatureLevel.newest
+        else { return }
+        _ = await wait(until: clock.now + configuration.firstLevelWait) { metadata, leaderState in
+            metadata.featureLevel > 1 || !metadata.brokers.isEmpty
+                || leaderState.features.obstacle != nil
+        }
+    }
+
     private func lookedAtFeatures() { leaderState?.features.isLooking = false }
 
     private func raiseFeatureLevel(to level: Int) async {

@@ -41,6 +41,8 @@ public actor ClusterController {
         public var changeHistoryDays = 90
         /// Whether the feature level is raised as soon as every daemon knows the next one.
         public var raisesFeatureLevel = true
+        /// How long the first brokers of a new cluster wait for its feature level; not at all.
+        public var firstLevelWait: Duration = .zero
         /// The settings that all controllers should share, as they are told to others; none.
         public var commonSettings: [String: String] = [:]
         /// The certificates that this daemon uses at present; none.

@@ -142,6 +142,7 @@ public final class ControllerDaemon: Sendable {
         configuration.brokerSilence = settings.brokerSilence
         configuration.missingDirectoryWait = settings.missingDirectoryWait
         configuration.raisesFeatureLevel = settings.autoUpgradeFeatures
+        configuration.firstLevelWait = .seconds(1)
         configuration.partitionsPerBrokerMax = settings.partitionsPerBrokerMax
         configuration.changeHistoryDays = settings.changeHistoryDays
         configuration.commonSettings = settings.commonSettings

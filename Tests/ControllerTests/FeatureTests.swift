@@ -17,8 +17,8 @@ import Testing
         return world
     }
 
-    private func world(controller level: Int?) async -> World {
-        let world = await World(brokers: 1)
+    private func world(controller level: Int?, wait: Duration = .zero) async -> World {
+        let world = await World(brokers: 1, firstLevelWait: wait)
         world.log.form([1, 2, 3])
         for id: Int32 in 2...3 {
             world.brokers.answer(
@@ -87,6 +87,28 @@ import Testing
                 || world.capture.texts.contains { $0.contains("cannot use feature level") }
         }
         #expect(level(world) == newest)
+    }
+
+    /// With controllers of an older release the level stays, and the broker need not wait long.
+    @Test(arguments: [1, FeatureLevel.newest])
+    func `the first broker is registered after the look at the level`(known: Int) async throws {
+        let world = await world(controller: known, wait: .seconds(60))
+        let (controller, store) = (world.controller, world.log.store)
+        let request = RegisterBrokerRequest(
+            clientHost: "b1",
+            clientPort: 9092,
+            peerAddress: "b1:9192",
+            directoryID: world.brokers[1].directory,
+            session: session(1),
+            featureLevel: FeatureLevel.newest
+        )
+        let start = world.clock.now
+        let seen: Int = try await world.whileTicking {
+            _ = try await controller.register(request, of: 1)
+            return store.metadata.featureLevel
+        }
+        #expect(seen == known)
+        #expect(world.clock.now - start < .seconds(60))
     }
 
     @Test func `one daemon of an older release holds the level back, and is named`() async throws {

@@ -31,7 +31,8 @@ struct World {
         epoch: UInt64 = 1,
         leads: Bool = true,
         partitionsPerBrokerMax: Int = 4_000,
-        brokerSilence: Duration = .seconds(3)
+        brokerSilence: Duration = .seconds(3),
+        firstLevelWait: Duration = .zero
     ) async {
         self.log = log
         self.brokers = fleet ?? FakeBrokers(1...count)
@@ -48,6 +49,7 @@ struct World {
         configuration.partitionsPerBrokerMax = partitionsPerBrokerMax
         configuration.address = "c1:9190"
         configuration.brokerSilence = brokerSilence
+        configuration.firstLevelWait = firstLevelWait
         let controller = ClusterController(
             configuration,
             store: log.store,
