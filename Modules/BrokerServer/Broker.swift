@@ -109,7 +109,9 @@ public final class Broker {
         logger: Logger
     ) {
         let metadata = MetadataCache(eventLoop: manager.eventLoop)
-        if let known = journal?.read(of: clusterID) { metadata.restore(known) }
+        if let known = journal?.read(of: clusterID) {
+            metadata.restore(known, settledAt: journal?.settingsVersion)
+        }
         journal?.use { metadata.snapshot }
         let reports = ControllerReports()
         let limits = limits ?? SharedLimits(options)

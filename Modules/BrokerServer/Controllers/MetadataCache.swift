@@ -73,10 +73,12 @@ final class MetadataCache {
     }
 
     /// Takes what this broker knew when it ran last.
-    func restore(_ known: ClusterMetadata) {
+    ///
+    /// - Parameter settled: no setting has changed after this version; nil if that is not known.
+    func restore(_ known: ClusterMetadata, settledAt settled: MetadataVersion? = nil) {
         precondition(version == 0, "the controllers have been heard already")
         cluster = known
-        settingsVersion = known.version
+        settingsVersion = settled ?? known.version
         noteBrokers()
     }
 
@@ -161,7 +163,8 @@ final class MetadataCache {
 }
 
 extension Effect {
-    fileprivate var changesSettings: Bool {
+    /// Whether a topic, a group or all brokers have other settings now.
+    var changesSettings: Bool {
         switch self {
         case .topicConfigured, .groupConfigsChanged, .brokerConfigsChanged: true
         default: false

@@ -98,6 +98,8 @@ struct MetadataJournalContent {
     let metadata: ClusterMetadata
     /// The bytes of the snapshot at the beginning, with all that stands before it.
     let snapshotEnd: UInt64
+    /// No setting has changed after this version; what came before the snapshot is not known.
+    private(set) var settingsVersion: MetadataVersion = 0
     /// Where the last frame ends that could be used.
     private(set) var end: UInt64
     /// Why it ends there, if the file does not.
@@ -136,6 +138,7 @@ struct MetadataJournalContent {
         var metadata = try ClusterMetadata(json: snapshot.text)
         end += UInt64(snapshot.byteCount)
         snapshotEnd = end
+        settingsVersion = metadata.version
         do {
             while end < size {
                 let frame = try MetadataFrame.read(from: file, at: end, size: size)
@@ -146,7 +149,9 @@ struct MetadataJournalContent {
                         reason: "version \(frame.version) follows \(frame.previous)"
                     )
                 }
-                _ = metadata.apply(try MetadataCommand(json: frame.text), at: frame.version)
+                let command = try MetadataCommand(json: frame.text)
+                let effects = metadata.apply(command, at: frame.version)
+                if effects.contains(where: \.changesSettings) { settingsVersion = frame.version }
                 end += UInt64(frame.byteCount)
             }
         } catch {

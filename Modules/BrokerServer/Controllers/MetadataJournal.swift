@@ -46,6 +46,8 @@ public final class MetadataJournal {
     private var flushes: [() -> Void] = []
     /// Whether damage has hidden later changes from ``read(of:)``.
     private(set) var wasReadInPart = false
+    /// In what ``read(of:)`` has given, no setting has changed after this version.
+    private(set) var settingsVersion: MetadataVersion?
 
     /// Where the journal goes on.
     private struct Ending: Sendable {
@@ -92,6 +94,7 @@ public final class MetadataJournal {
             let file = try files.open(path, .write)
             let content = try MetadataJournalContent(of: file)
             guard content.metadata.clusterID == cluster else { return nil }
+            settingsVersion = content.settingsVersion
             if let damage = content.damage {
                 // The file stays until the next change replaces it: another start, or a recovery of
                 // the controllers, must see the damage, too.

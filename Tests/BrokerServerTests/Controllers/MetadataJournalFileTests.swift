@@ -17,6 +17,20 @@ import Testing
         #expect(run.reread().read() == run.metadata)
     }
 
+    @Test func `the journal tells when the settings have changed last`() {
+        let run = JournalRun()
+        run.commitSome(3)
+        let first = run.reread()
+        #expect(first.read() == run.metadata)
+        #expect(first.journal.settingsVersion == 1, "the version of its snapshot")
+        let configs = TopicConfigs([ConfigEntry("log.retention.ms", "1")])
+        run.commit(.changeBrokerConfigs(ConfigDelta(set: configs)))
+        run.commit(.allocateProducerIDs(7))
+        let second = run.reread()
+        #expect(second.read() == run.metadata)
+        #expect(second.journal.settingsVersion == 4)
+    }
+
     @Test func `a tail that is torn at any byte is left out, and the journal goes on before it`()
         throws
     {

@@ -42,6 +42,18 @@ import Testing
         try await second.stop()
     }
 
+    @Test func `a restart does not make the settings seem newer`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        try await first.stop()
+        let second = try await TestBroker.start(after: first, answers: false)
+        let (settings, all) = try await second.reference.run {
+            ($0.metadata.settingsVersion, $0.metadata.version)
+        }
+        #expect(settings < all)
+        try await second.stop()
+    }
+
     @Test func `a topic that it lacks is not denied before a controller was heard`() async throws {
         let first = try await TestBroker.start()
         try await first.createTopic("t")
