@@ -130,6 +130,16 @@ final class PartitionQueue {
         }
         let size = builder.size - RecordBatchHeader.size
         producer.sealed()
+        func fail(_ error: KafkaClientError) {
+            let report = DeliveryReport(
+                partition: name,
+                baseOffset: -1,
+                tags: tags,
+                error: error,
+                mayExist: false
+            )
+            producer.report(report, bytes: size)
+        }
         do {
             let bytes =
                 options.codec == .none
@@ -140,6 +150,8 @@ final class PartitionQueue {
                         try options.codec.compress(bytes)
                     }
                 )
+            // A broker would close the connection without a word, at every try.
+            guard bytes.count <= MessageSize.bytesMax else { return fail(.tooLarge(bytes.count)) }
             let batch = ProduceBatch(
                 partition: name,
                 bytes: bytes,
@@ -153,16 +165,7 @@ final class PartitionQueue {
             waiting.append(batch)
             pump()
         } catch {
-            producer.report(
-                DeliveryReport(
-                    partition: name,
-                    baseOffset: -1,
-                    tags: tags,
-                    error: .badRecords("\(error)"),
-                    mayExist: false
-                ),
-                bytes: size
-            )
+            fail(.badRecords("\(error)"))
         }
     }
 

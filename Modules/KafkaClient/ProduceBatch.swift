@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Model
 import NIOCore
 import RecordBatch
 
@@ -80,5 +81,13 @@ final class ProduceBatch {
         bytes.withUnsafeBytes { writer.writeRawBytes($0) }
         // No tags: of the partition, of the topic, of the request.
         if flexible { for _ in 0..<3 { writer.writeUnsignedVarint(0) } }
+    }
+}
+
+extension KafkaClientError {
+    /// Says that no topic takes a batch of so many bytes.
+    static func tooLarge(_ bytes: Int) -> KafkaClientError {
+        let limit = "no topic takes more than \(MessageSize.bytesMax)"
+        return .refused(.messageTooLarge, message: "\(bytes) bytes are too large: \(limit)")
     }
 }

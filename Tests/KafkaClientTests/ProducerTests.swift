@@ -226,6 +226,26 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a record that no topic takes fails without being sent`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        let reports = Reports()
+        let producer = await Producer(client, options: Self.oneByOne) { reports.add($1) }
+        let large = String(repeating: "x", count: MessageSize.bytesMax)
+        try await producer.send([
+            ClusterClientTests.record("a", tag: 0), ClusterClientTests.record(large, tag: 1),
+            ClusterClientTests.record("b", tag: 2),
+        ])
+        await producer.flush()
+        #expect(reports.failedTags == [1])
+        #expect(reports.failures.first?.description.contains("too large") == true)
+        let sent = await broker.with { $0.requests[.produce] }
+        try #require(sent == 2)
+        #expect(await broker.values("orders") == ["a", "b"])
+        await producer.close()
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a broker that forgot the producer is told another one`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { state in
