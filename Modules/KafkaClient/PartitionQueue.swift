@@ -439,7 +439,7 @@ final class PartitionQueue {
             case .failure(let error):
                 // A client that may write to no topic gets no identity, however often it asks.
                 if case .refused(.clusterAuthorizationFailed, _) = error {
-                    refuseWaiting(error)
+                    refuseWaiting(.mayNotWrite(to: name.topic))
                 } else {
                     expire(reason: error)
                 }

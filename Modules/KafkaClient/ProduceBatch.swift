@@ -90,4 +90,10 @@ extension KafkaClientError {
         let limit = "no topic takes more than \(MessageSize.bytesMax)"
         return .refused(.messageTooLarge, message: "\(bytes) bytes are too large: \(limit)")
     }
+
+    /// Says why a producer gets no id: Kafka's code alone points to a right on the cluster.
+    static func mayNotWrite(to topic: String) -> KafkaClientError {
+        let message = "the user lacks the right to write to topic '\(topic)', and to any other"
+        return .refused(.clusterAuthorizationFailed, message: message)
+    }
 }

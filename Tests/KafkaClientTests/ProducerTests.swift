@@ -246,6 +246,24 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a producer that is denied an id names the right to write`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { api, _ in
+                api == .initProducerID ? .refuse(.clusterAuthorizationFailed) : .none
+            }
+        }
+        let reports = Reports()
+        let producer = await Producer(client) { reports.add($1) }
+        try await producer.send([ClusterClientTests.record("a")])
+        await producer.flush()
+        let text = try #require(reports.failures.first).description
+        #expect(text.contains("the right to write to topic 'orders'"))
+        await producer.close()
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a broker that forgot the producer is told another one`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { state in
