@@ -119,13 +119,14 @@ struct Retry: ToolCommand {
         let ranges = try await source.ranges(withRetried: false)
         guard ranges.contains(where: { !$0.offsets.isEmpty }) else { return 0 }
         let lock = GroupLock(topic, inGroup: RetriedLetters.group, of: source.client)
-        try await acquire(lock)
         let line = """
             martlet dead-letters: interrupted: finishing the letters that are under way. If that \
             fails, or you interrupt it again, the next run may wait for a minute, and send them \
             again.
             """
         let halves = try await Interruption.putOff(saying: line) {
+            // The coordinator may have given the lock before its answer is here.
+            try await acquire(lock)
             do {
                 let halves = try await sendAll(source, by: sender, holding: lock)
                 await lock.release()
@@ -148,6 +149,7 @@ struct Retry: ToolCommand {
         let end = ContinuousClock.now + .seconds(seconds)
         while ContinuousClock.now < end {
             try await Task.sleep(for: .milliseconds(500))
+            try Interruption.check()
             if try await lock.tryToAcquire() { return }
         }
         let advice = "`martlet group describe \(RetriedLetters.group)` shows where it runs."

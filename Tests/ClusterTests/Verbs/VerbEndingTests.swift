@@ -128,6 +128,35 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a retry puts a signal off while it asks for its lock`() async throws {
+            try await run("letters-asking") { cluster in
+                try await cluster.succeed("topic", "create letters --partitions 1")
+                let headers = ["reason=x", "topic=a", "partition=0"]
+                    .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
+                try await cluster.succeed("produce", "letters \(headers)", input: "a\n")
+                let client = ClusterClient(bootstrap: [try #require(Address(cluster.bootstrap))])
+                let lock = GroupLock("letters", inGroup: RetriedLetters.group, of: client)
+                #expect(try await lock.tryToAcquire())
+                let log = "\(cluster.directory)/said"
+                let retry = try ChildProcess(
+                    Places.product("martlet-dead-letters"),
+                    ["retry", "letters", "--all", "--bootstrap", cluster.bootstrap],
+                    environment: commandEnvironment(),
+                    output: log,
+                    errors: log
+                )
+                defer { retry.end() }
+                try await eventually("it waits", within: .seconds(60)) {
+                    readFile(log).contains("waiting")
+                }
+                retry.send(SIGINT)
+                #expect(try await retry.waitForExit(within: .seconds(30)) == .signal(SIGINT))
+                #expect(readFile(log).contains("interrupted"))
+                await lock.release()
+                await client.close()
+            }
+        }
+
         @Test func `only the holder of a lock commits`() async throws {
             try await run("group-lock") { cluster in
                 let client = ClusterClient(bootstrap: [try #require(Address(cluster.bootstrap))])
