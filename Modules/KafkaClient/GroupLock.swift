@@ -10,6 +10,9 @@ import NIOCore
 ///
 /// - Source: KIP-848, static membership.
 public actor GroupLock {
+    /// How long it tries to give the lock back: enough for another broker to become coordinator.
+    private static let leavingMax = Duration.seconds(10)
+
     private let client: ClusterClient
     private let group: String
     private let name: String
@@ -40,8 +43,17 @@ public actor GroupLock {
 
     /// Gives the lock back; if the coordinator does not answer, it ends with the session.
     public func release() async {
-        heartbeats?.cancel()
-        await heartbeats?.value
+        guard let keeping = heartbeats else { return }
+        keeping.cancel()
+        await keeping.value
+        // In a task of its own, since one that is cancelled tries only once.
+        let leaving = Task { _ = try? await beat(epoch: -1) }
+        let limit = Task {
+            try? await Task.sleep(for: Self.leavingMax)
+            leaving.cancel()
+        }
+        await leaving.value
+        limit.cancel()
         heartbeats = nil
     }
 
@@ -72,14 +84,12 @@ public actor GroupLock {
         }
     }
 
-    /// Sends heartbeats until its task is cancelled, and then leaves the group.
+    /// Sends heartbeats until its task is cancelled.
     private func keep(every interval: Duration) async {
         while (try? await Task.sleep(for: interval)) != nil {
             // If the lock is lost, the next commit finds that out.
             _ = try? await beat(epoch: epoch)
         }
-        // A cancelled task tries only once.
-        _ = try? await beat(epoch: -1)
     }
 
     /// Sends a heartbeat, and returns the time until the next; epoch 0 joins, and -1 leaves.

@@ -10,6 +10,22 @@ import Testing
     private static let first = PartitionName("orders", 0)
     private static let second = PartitionName("orders", 1)
 
+    @Test func `a lock is given back although the first try is lost`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        let lock = GroupLock("x", inGroup: "g", of: client)
+        #expect(try await lock.tryToAcquire())
+        await broker.with { state in
+            state.mischief = { api, number in
+                api == .consumerGroupHeartbeat && number == 2 ? .drop : .none
+            }
+        }
+        await lock.release()
+        let beats = await broker.with { $0.requests[.consumerGroupHeartbeat] ?? 0 }
+        #expect(beats >= 3)
+        await client.close()
+        await broker.stop()
+    }
+
     /// Brokers of before and after requests could name many groups.
     @Test(arguments: [false, true])
     func `offsets are committed and read back`(isOld: Bool) async throws {
