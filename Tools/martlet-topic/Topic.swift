@@ -43,7 +43,12 @@ struct Create: ToolCommand {
         commandName: "create",
         abstract: "Creates topics, and waits until their partitions have leaders.",
         usage: "martlet topic create <name> ... [<option> ...]",
-        discussion: TopicSetting.units
+        discussion: """
+            A leader needs only most of the copies. Until the others have answered it, which \
+            takes a moment, a new partition is shown as under-replicated.
+
+            \(TopicSetting.units)
+            """
     )
 
     @Argument(help: "The new topics' names.")
