@@ -84,6 +84,10 @@ public final class ConsoleServer: Sendable {
         clients: ClientCertificates = .none
     ) async throws -> Address {
         let bootstrap = bootstrap(tls, clients)
+        // The resolver refuses `::1` and `::` while the machine's network has only IPv4.
+        if let number = try? SocketAddress(ipAddress: address.host, port: address.port) {
+            return keep(try await bootstrap.bind(to: number).get(), address)
+        }
         let channel = try await bootstrap.bind(host: address.host, port: address.port).get()
         return keep(channel, address)
     }

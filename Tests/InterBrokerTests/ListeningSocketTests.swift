@@ -1,9 +1,11 @@
 // For sockaddr_in, which the compiler takes from there once a file of these tests has.
 import CNIOLinux
 import Glibc
-import InterBroker
 import Model
+import NIOCore
 import Testing
+
+@testable import InterBroker
 
 @Suite struct ListeningSocketTests {
     /// The port that the kernel chose.
@@ -28,6 +30,14 @@ import Testing
         #expect(!ListeningSocket.isBound(socket, to: Address(host: "127.0.0.1", port: port + 1)))
         #expect(!ListeningSocket.isBound(socket, to: Address(host: "0.0.0.0", port: port)))
         #expect(!ListeningSocket.isBound(-1, to: Address(host: "127.0.0.1", port: port)))
+    }
+
+    /// Only a machine with one kind of address can tell this from a look-up.
+    @Test(arguments: ["127.0.0.1", "0.0.0.0", "::1", "::"])
+    func `an IP address is taken as it is written`(host: String) throws {
+        let found = try ListeningSocket.socketAddress(of: Address(host: host, port: 9092))
+        #expect(found.ipAddress == host)
+        #expect(found.port == 9092)
     }
 
     @Test func `an address that is taken is refused in the system's words`() throws {

@@ -47,10 +47,7 @@ public final class InterBrokerListener: Sendable {
     @discardableResult
     public func start() async throws(InterBrokerError) -> Address {
         do {
-            let resolved = try SocketAddress.makeAddressResolvingHost(
-                address.host,
-                port: address.port
-            )
+            let resolved = try ListeningSocket.socketAddress(of: address)
             try ListenerPolicy.validate(resolved, insecurePeers: shared.options.servesOthers)
         } catch {
             throw .cannotListen(address: address.description, reason: reason(of: error))

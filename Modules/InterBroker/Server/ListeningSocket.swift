@@ -56,9 +56,20 @@ public enum ListeningSocket {
             || any.contains(wanted.ipAddress ?? "") && any.contains(bound.ipAddress ?? "")
     }
 
+    /// Where to listen; the name of a host is looked up, an IP address is not.
+    ///
+    /// The resolver goes by the addresses that the machine has at the moment. With only IPv6 it
+    /// makes `::ffff:127.0.0.1` of `127.0.0.1`, and with only IPv4 it refuses `::1` and `::`.
+    static func socketAddress(of address: Address) throws -> SocketAddress {
+        if let number = try? SocketAddress(ipAddress: address.host, port: address.port) {
+            return number
+        }
+        return try SocketAddress.makeAddressResolvingHost(address.host, port: address.port)
+    }
+
     private static func resolve(_ address: Address) throws(InterBrokerError) -> SocketAddress {
         do {
-            return try SocketAddress.makeAddressResolvingHost(address.host, port: address.port)
+            return try socketAddress(of: address)
         } catch {
             throw .cannotListen(address: address.description, reason: "\(error)")
         }
