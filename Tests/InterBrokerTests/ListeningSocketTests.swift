@@ -32,6 +32,14 @@ import Testing
         #expect(!ListeningSocket.isBound(-1, to: Address(host: "127.0.0.1", port: port)))
     }
 
+    @Test func `a socket for all of IPv4 is none for IPv6`() throws {
+        let socket = try ListeningSocket.bind(Address(host: "0.0.0.0", port: 0))
+        defer { close(socket) }
+        let port = port(of: socket)
+        #expect(ListeningSocket.isBound(socket, to: Address(host: "0.0.0.0", port: port)))
+        #expect(!ListeningSocket.isBound(socket, to: Address(host: "::", port: port)))
+    }
+
     /// Only a machine with one kind of address can tell this from a look-up.
     @Test(arguments: ["127.0.0.1", "0.0.0.0", "::1", "::"])
     func `an IP address is taken as it is written`(host: String) throws {

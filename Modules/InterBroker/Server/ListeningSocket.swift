@@ -51,9 +51,10 @@ public enum ListeningSocket {
         guard let wanted = try? resolve(address), let bound = name(of: descriptor),
             wanted.port == bound.port
         else { return false }
-        let any = ["0.0.0.0", "::"]
+        // A unit that names only a port listens at `::`, which takes IPv4, too. But a socket at
+        // `0.0.0.0` cannot stand in for `::`.
         return wanted.ipAddress == bound.ipAddress
-            || any.contains(wanted.ipAddress ?? "") && any.contains(bound.ipAddress ?? "")
+            || wanted.ipAddress == "0.0.0.0" && bound.ipAddress == "::"
     }
 
     /// Where to listen; the name of a host is looked up, an IP address is not.
