@@ -27,6 +27,11 @@ enum NewPassword {
         guard password.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
             throw ToolFailure(.usage, "the password holds control characters")
         }
+        // Reading has put this character for all that is not UTF-8. Of a password in another
+        // encoding only the length might be left.
+        guard !password.unicodeScalars.contains("\u{FFFD}") else {
+            throw ToolFailure(.usage, "the password is not UTF-8")
+        }
         return password
     }
 }

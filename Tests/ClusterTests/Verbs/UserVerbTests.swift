@@ -45,6 +45,17 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a password that is not UTF-8 is refused`() async throws {
+            try await TestCluster.run("user-bytes", Self.oneBroker) { cluster in
+                _ = try await Self.run(cluster, "user", "create", "app", input: "secret\n")
+                let write = #"printf '\320\301\322\n' > password"#
+                _ = try await runCommand("sh", ["-c", write], input: nil, in: cluster.directory)
+                let refused = try await cluster.attempt("user", "passwd app < password")
+                #expect(refused.exit == .status(64), "\(refused.report)")
+                #expect(refused.errors.contains("not UTF-8"), "\(refused.report)")
+            }
+        }
+
         @Test func `users are made, listed, changed and deleted`() async throws {
             try await TestCluster.run("user-verb", Self.oneBroker) { cluster in
                 let created = try await Self.run(
