@@ -24,11 +24,12 @@ extension Terminal {
                 advice: "A part of it is missing. Write to a file instead."
             )
         }
+        guard ferror(stdout) != 0 else { return }
         var file = stat()
-        guard ferror(stdout) != 0, fstat(STDOUT_FILENO, &file) == 0,
-            [S_IFREG, S_IFCHR].contains(file.st_mode & S_IFMT)
-        else { return }
-        throw ToolFailure(.refused, "cannot write: \(reason)")
+        let kind = fstat(STDOUT_FILENO, &file) == 0 ? file.st_mode & S_IFMT : 0
+        if kind == S_IFIFO || kind == S_IFSOCK { return }
+        // If it was closed at the start, its number may belong to an event loop by now.
+        throw ToolFailure(.refused, "cannot write: \(kind == 0 ? "the output is closed" : reason)")
     }
 
     /// Whether `print` loses what does not fit, although somebody still reads.

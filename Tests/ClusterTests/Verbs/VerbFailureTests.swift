@@ -73,6 +73,9 @@ extension ClusterTests {
                 let full = try await cluster.attempt("topic", "\(arguments) > /dev/full")
                 #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
             }
+            let closed = try await cluster.attempt("topic", "list >&-")
+            #expect(closed.errors.contains("cannot write"), "\(closed.report)")
+            #expect(!closed.isSuccess, "\(closed.report)")
         }
 
         /// Short lines are refused because they go together.
