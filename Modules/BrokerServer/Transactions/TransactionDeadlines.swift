@@ -6,6 +6,8 @@ import NIOCore
 struct TransactionDeadlines {
     /// The most transactions that one tick aborts; the others wait for the next.
     static let timeoutsPerTick = 100
+    /// It aborts no more once their lists of partitions have so many bytes: 2,000 partitions.
+    static let listBytesPerTick = 8_000
 
     private var times = NameTable<NIODeadline>()
     /// The ids that were overdue at the last check, and have not had their turn yet.
@@ -24,14 +26,29 @@ struct TransactionDeadlines {
     }
 
     /// The next ids whose transactions are to be aborted.
-    mutating func takeOverdue(at now: NIODeadline) -> [String] {
+    mutating func takeOverdue(at now: NIODeadline, listBytes: (String) -> Int) -> [String] {
         var ids: [String] = []
-        while ids.count < Self.timeoutsPerTick, let id = overdue.popFirst() {
+        var bytes = 0
+        while ids.count < Self.timeoutsPerTick, bytes < Self.listBytesPerTick,
+            let id = overdue.popFirst()
+        {
             // Since the check the transaction may have ended, and another one may have begun.
-            if let due = times[id], due <= now { ids.append(id) }
+            guard let due = times[id], due <= now else { continue }
+            ids.append(id)
+            bytes += listBytes(id)
         }
         // An empty slice would keep all the ids in memory.
         if overdue.isEmpty { overdue = [] }
         return ids
+    }
+}
+
+extension TransactionMetadata {
+    /// When the transaction times out; later changes of the machine's clock do not move that.
+    func deadline(at now: CoordinatorTime) -> NIODeadline {
+        let timeout = Int64(max(0, timeoutMilliseconds))
+        let (past, overflow) = now.unixMilliseconds.subtractingReportingOverflow(started)
+        let left = overflow ? 0 : timeout - min(max(0, past), timeout)
+        return now.uptime + .milliseconds(left)
     }
 }

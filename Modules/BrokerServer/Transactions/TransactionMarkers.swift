@@ -1,3 +1,4 @@
+import DequeModule
 import InterBroker
 import InterBrokerProtocol
 import KafkaProtocol
@@ -44,6 +45,10 @@ final class TransactionMarkers: TransactionMarkerSender {
     private let relayed: BrokerCalls<EndedTransaction, Int16>
     /// Hundreds of transactions may time out at once, each with hundreds of partitions.
     private let budget: TurnBudget
+    /// The transactions whose markers are not made yet.
+    private var unsent: Deque<() -> Void> = []
+    /// Whether `sendUnsent` is running, or waits in `budget`.
+    private var isSending = false
     /// What is tried again, and when.
     private var failed: [(delivery: Delivery, time: NIODeadline)] = []
 
@@ -71,6 +76,25 @@ final class TransactionMarkers: TransactionMarkerSender {
                 done($0?.errorCodes)
             }
         }
+    }
+
+    var isBehind: Bool { !unsent.isEmpty }
+
+    func takeTurn(_ send: @escaping () -> Void) {
+        unsent.append(send)
+        if !isSending { sendUnsent() }
+    }
+
+    /// Goes on behind the markers that wait already, so that these do not pile up.
+    private func sendUnsent() {
+        isSending = true
+        while budget.hasRoom, let send = unsent.popFirst() {
+            send()
+            budget.spend(1)
+        }
+        guard unsent.isEmpty else { return budget.run { [weak self] in self?.sendUnsent() } }
+        // An empty queue would keep its memory.
+        (unsent, isSending) = ([], false)
     }
 
     func end(

@@ -98,6 +98,24 @@ struct TransactionMetadata: Equatable, Sendable {
         )
     }
 
+    /// What each of its partitions is to be told.
+    func endings(of id: String, with marker: TransactionMarker) -> [TransactionEnding] {
+        var endings: [TransactionEnding] = []
+        for (topic, numbers) in partitions.sorted(by: { $0.key < $1.key }) {
+            for number in numbers.sorted() {
+                let ending = TransactionEnding(
+                    transactionalID: id,
+                    marker: marker,
+                    topic: topic,
+                    partition: number,
+                    newestGroup: newestGroup
+                )
+                endings.append(ending)
+            }
+        }
+        return endings
+    }
+
     /// The record that follows this one once all partitions know the outcome.
     func completed(at now: Int64) -> TransactionMetadata {
         var next = self

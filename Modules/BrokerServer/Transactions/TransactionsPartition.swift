@@ -352,7 +352,7 @@ extension TransactionsPartition {
         guard case .active(let term) = phase else { return }
         let metadata = store[id]
         if let metadata, metadata.state == .ongoing {
-            if deadlines[id] == nil { deadlines[id] = deadline(of: metadata) }
+            if deadlines[id] == nil { deadlines[id] = metadata.deadline(at: surroundings.clock()) }
         } else {
             deadlines[id] = nil
             lateEnds.forget(id)
@@ -365,15 +365,6 @@ extension TransactionsPartition {
         }
     }
 
-    /// When a transaction times out; later changes of the machine's clock do not move that.
-    private func deadline(of metadata: TransactionMetadata) -> NIODeadline {
-        let now = surroundings.clock()
-        let timeout = Int64(max(0, metadata.timeoutMilliseconds))
-        let (past, overflow) = now.unixMilliseconds.subtractingReportingOverflow(metadata.started)
-        let left = overflow ? 0 : timeout - min(max(0, past), timeout)
-        return now.uptime + .milliseconds(left)
-    }
-
     /// Tells every partition of a transaction how it has ended.
     private func sendMarkers(_ metadata: TransactionMetadata, of id: String, _ term: Term) {
         // Releases up to 0.10.0 have stored topics without partitions, for which nobody answers.
@@ -384,33 +375,30 @@ extension TransactionsPartition {
             markerNumber += 1
             marker.number = markerNumber
         }
-        for (topic, numbers) in metadata.partitions.sorted(by: { $0.key < $1.key }) {
-            for number in numbers.sorted() {
-                let ending = TransactionEnding(
-                    transactionalID: id,
-                    marker: marker,
-                    topic: topic,
-                    partition: number,
-                    newestGroup: metadata.newestGroup
-                )
-                surroundings.markers.end(
-                    ending,
-                    isWanted: { [weak self] in self?.phase == .active(term) },
-                    proveTerm: { [weak log] answer in
-                        guard let log else { return answer(false) }
-                        log.readBarrier(answer)
-                    },
-                    failed: { [weak self] in
-                        if self?.phase == .active(term) { self?.markerFailed(id) }
-                    },
-                    completion: { [weak self] in
-                        guard let self, self.phase == .active(term) else { return }
-                        self.markerCommitted(id, topic, number)
-                    }
-                )
-            }
+        surroundings.markers.takeTurn { [weak self, marker] in
+            guard let self, self.phase == .active(term) else { return }
+            for ending in metadata.endings(of: id, with: marker) { self.send(ending, term) }
         }
         complete(id)
+    }
+
+    private func send(_ ending: TransactionEnding, _ term: Term) {
+        let (id, topic, number) = (ending.transactionalID, ending.topic, ending.partition)
+        surroundings.markers.end(
+            ending,
+            isWanted: { [weak self] in self?.phase == .active(term) },
+            proveTerm: { [weak log] answer in
+                guard let log else { return answer(false) }
+                log.readBarrier(answer)
+            },
+            failed: { [weak self] in
+                if self?.phase == .active(term) { self?.markerFailed(id) }
+            },
+            completion: { [weak self] in
+                guard let self, self.phase == .active(term) else { return }
+                self.markerCommitted(id, topic, number)
+            }
+        )
     }
 
     /// A marker may take long, for instance since its topic is deleted: no question waits for it.
@@ -474,7 +462,10 @@ extension TransactionsPartition {
     }
 
     private func abortOverdue(at now: NIODeadline) {
-        for id in deadlines.takeOverdue(at: now) where isFree(id) {
+        // Their markers would only wait, and those of other transactions behind them.
+        guard !surroundings.markers.isBehind else { return }
+        let ids = deadlines.takeOverdue(at: now) { store[$0]?.listBytes ?? 0 }
+        for id in ids where isFree(id) {
             guard let metadata = store[id] else { continue }
             let report: (TransactionAnswer) -> Void = { [weak self] answer in
                 if answer.error == .none { self?.timedOut(id, metadata) }

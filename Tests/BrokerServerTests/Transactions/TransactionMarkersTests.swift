@@ -122,6 +122,19 @@ import Testing
         #expect(stage.others.calls.last?.markers.count == 1)
     }
 
+    @Test func `a transaction gets its turn behind the markers that wait`() throws {
+        let stage = try Stage()
+        defer { stage.manual.close() }
+        let markers = stage.manual.broker.markers
+        var turns: [Int] = []
+        markers.takeTurn { for _ in 0...TransactionMarkers.turnMax { stage.end() } }
+        for number in 1...2 { markers.takeTurn { turns.append(number) } }
+        #expect(turns.isEmpty && markers.isBehind)
+        stage.manual.loop.advanceTime(by: .milliseconds(1))
+        markers.takeTurn { turns.append(3) }
+        #expect(turns == [1, 2, 3] && !markers.isBehind)
+    }
+
     @Test func `the coordinator hears at once that a marker has no topic`() throws {
         let stage = try Stage()
         defer { stage.manual.close() }

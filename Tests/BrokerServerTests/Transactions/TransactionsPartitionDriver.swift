@@ -69,6 +69,15 @@ final class FakeMarkers: TransactionMarkerSender {
     }
 
     private(set) var sent: [Sent] = []
+    /// The transactions that wait until the test gives them their turn; nil if none has to wait.
+    var turns: [() -> Void]?
+
+    var isBehind: Bool { turns?.isEmpty == false }
+
+    func takeTurn(_ send: @escaping () -> Void) {
+        guard turns != nil else { return send() }
+        turns?.append(send)
+    }
 
     func end(
         _ ending: TransactionEnding,

@@ -1,0 +1,43 @@
+import Model
+import Testing
+
+@testable import BrokerServer
+
+/// What a coordinator does when very much falls due at once.
+@Suite struct TransactionFloodTests {
+    private func openCount(_ driver: TransactionsPartitionDriver) -> Int {
+        driver.table.store.values.filter { $0.state == .ongoing }.count
+    }
+
+    @Test func `a tick aborts fewer transactions if they are wide`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let numbers = Set(Int32(0)..<1_000)
+        for id in ["a", "b", "c"] {
+            _ = driver.perform(.add(driver.begin(of: id), ["t": numbers], clientVersion: 2), of: id)
+        }
+        driver.wait(milliseconds: 60_000)
+        #expect(openCount(driver) == 1 && driver.markers.sent.count == 2_000)
+        driver.wait(milliseconds: 100)
+        #expect(openCount(driver) == 0)
+    }
+
+    @Test func `time-outs wait while markers do, and a former term sends none`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        driver.markers.turns = []
+        _ = driver.begin(of: "late")
+        _ = driver.end(driver.begin())
+        driver.wait(milliseconds: 60_000)
+        #expect(openCount(driver) == 1 && driver.markers.sent.isEmpty)
+        driver.log.lead(term: 2)
+        let turns = driver.markers.turns ?? []
+        driver.markers.turns = nil
+        for send in turns { send() }
+        #expect(driver.markers.sent.map(\.ending.marker.coordinatorEpoch) == [2, 2])
+        driver.markers.commitAll()
+        #expect(driver.table.store["x"]?.state == .completeCommit)
+        driver.wait(milliseconds: 10_000)
+        #expect(openCount(driver) == 0)
+    }
+}
