@@ -20,6 +20,8 @@ final class TransactionCoordinator {
     private let committed: CounterMetric
     private let aborted: CounterMetric
     private var partitions: [PartitionID: TransactionsPartition] = [:]
+    /// After searches that have cost as much as to sort so many ids, a tick begins no other.
+    static let sortedPerTick = 50_000
 
     init(
         settings: TransactionCoordinatorSettings,
@@ -90,7 +92,8 @@ final class TransactionCoordinator {
 
     /// Watches over time-outs and requests that wait; called ten times a second.
     func tick() {
-        for partition in partitions.values { partition.tick() }
+        var credit = Self.sortedPerTick
+        for partition in partitions.values { partition.tick(credit: &credit) }
     }
 
     /// Takes a request for a transactional id.

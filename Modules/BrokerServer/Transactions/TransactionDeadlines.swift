@@ -19,10 +19,13 @@ struct TransactionDeadlines {
     }
 
     /// Looks for transactions that have lasted too long, unless some still wait for their turn.
-    mutating func check(at now: NIODeadline) {
-        guard overdue.isEmpty else { return }
+    ///
+    /// - Returns: how many it has found.
+    mutating func check(at now: NIODeadline) -> Int {
+        guard overdue.isEmpty else { return 0 }
         let ids = times.sortedKeys { _, due in due <= now }
         overdue = ids[...]
+        return ids.count
     }
 
     /// The next ids whose transactions are to be aborted.

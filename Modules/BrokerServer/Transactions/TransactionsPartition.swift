@@ -432,19 +432,24 @@ extension TransactionsPartition {
 
 extension TransactionsPartition {
     /// Ends what has waited or lasted for too long; called ten times a second.
-    func tick() {
+    ///
+    /// - Parameter credit: how many ids the shard may still sort in this tick. Without any,
+    ///   searches wait for a later one: those of all partitions fall due together after a start.
+    func tick(credit: inout Int) {
         guard case .active = phase else { return }
         let now = surroundings.clock().uptime
         if parkedCount > 0 { endWaits(at: now) }
         for id in pendingMarkers.sortedKeys(where: { _, left in left.isEmpty }) { complete(id) }
-        if now >= nextTimeoutCheck {
+        if now >= nextTimeoutCheck, credit > 0 {
             nextTimeoutCheck = now + settings.timeoutCheckInterval
-            deadlines.check(at: now)
+            credit -= deadlines.check(at: now)
         }
         abortOverdue(at: now)
-        if now >= nextExpirationCheck {
+        if now >= nextExpirationCheck, credit > 0 {
             nextExpirationCheck = now + settings.expirationCheckInterval
-            forgetUnused()
+            let count = store.count
+            // To write a record takes as long as to sort 40 ids.
+            credit -= count + 40 * forgetUnused()
         }
     }
 
@@ -474,9 +479,9 @@ extension TransactionsPartition {
         }
     }
 
-    /// Forgets ids that have had no transaction for a long time.
-    private func forgetUnused() {
-        guard let now = surroundings.clock().retentionTime else { return }
+    /// Forgets ids that have had no transaction for a long time, and says how many.
+    private func forgetUnused() -> Int {
+        guard let now = surroundings.clock().retentionTime else { return 0 }
         let oldest = now - settings.idExpiration.nanoseconds / 1_000_000
         let unused = store.sortedKeys { id, metadata in
             metadata.updated < oldest && metadata.state != .ongoing && isFree(id)
@@ -484,5 +489,6 @@ extension TransactionsPartition {
         for id in unused.prefix(Self.expiredMax) {
             write(nil, of: id) { _ in }
         }
+        return min(unused.count, Self.expiredMax)
     }
 }

@@ -22,6 +22,23 @@ import Testing
         #expect(openCount(driver) == 0)
     }
 
+    @Test func `searches wait for a tick that has credit, and use it up`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        _ = driver.begin()
+        _ = driver.initialize(of: "idle")
+        driver.clock.milliseconds += 8 * 86_400_000
+        var credit = 0
+        driver.table.tick(credit: &credit)
+        #expect(openCount(driver) == 1 && driver.table.store.count == 2)
+        credit = 1
+        driver.table.tick(credit: &credit)
+        #expect(openCount(driver) == 0 && driver.table.store.count == 2 && credit == 0)
+        credit = 1
+        driver.table.tick(credit: &credit)
+        #expect(driver.table.store.keys == ["x"] && credit < -40)
+    }
+
     @Test func `time-outs wait while markers do, and a former term sends none`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)

@@ -142,7 +142,8 @@ final class TransactionsPartitionDriver {
 
     func wait(milliseconds: Int64) {
         clock.milliseconds += milliseconds
-        table.tick()
+        var credit = TransactionCoordinator.sortedPerTick
+        table.tick(credit: &credit)
     }
 
     func perform(_ request: TransactionRequest, of id: String = "x") -> Answer<TransactionAnswer> {
