@@ -49,6 +49,10 @@ final class ConsumerGroupCoordinator {
     private var sweepCredit = ConsumerGroupCoordinator.sweptPerTick
     /// To delete so many offsets takes about 10 ms, and as long again on each copy.
     static let sweptPerTick = 2_000
+    /// How many ticks pass before the groups are counted again.
+    private(set) var ticksUntilCount = 0
+    /// So many groups are counted for each tick, on average; those without members too.
+    static let countedPerTick = 2_000
 
     init(
         eventLoop: any EventLoop,
@@ -109,15 +113,22 @@ final class ConsumerGroupCoordinator {
     /// Watches over sessions, rebalances and expired offsets.
     func tick() {
         for partition in partitions.values { partition.tick() }
-        metrics.show(partitions.values.flatMap(\.states))
-        let members = partitions.values.reduce(0) { $0 + $1.membersNotAlone }
-        quickInterval = GroupTiming.quickInterval(forMembers: members)
+        if ticksUntilCount > 0 { ticksUntilCount -= 1 } else { countGroups() }
         sweepCredit = min(sweepCredit, 0) + Self.sweptPerTick
         sweep()
         let now = surroundings.clock().uptime
         guard now >= nextOffsetsCheck else { return }
         nextOffsetsCheck = now + settings.offsetsCheckInterval
         for partition in partitions.values { partition.planSweep(expires: true) }
+    }
+
+    /// Counts groups and members; the more groups there are, the less often.
+    private func countGroups() {
+        let states = partitions.values.flatMap(\.states)
+        metrics.show(states)
+        let members = partitions.values.reduce(0) { $0 + $1.membersNotAlone }
+        quickInterval = GroupTiming.quickInterval(forMembers: members)
+        ticksUntilCount = states.count / Self.countedPerTick
     }
 
     private func sweep() {

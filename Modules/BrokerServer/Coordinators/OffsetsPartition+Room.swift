@@ -113,7 +113,9 @@ extension OffsetsPartition {
     private func usedBytes() -> Int {
         let now = clock().uptime
         if now >= room.nextCount || room.allowedSince > settings.partitionBytesMax / 32 {
-            (room.counted, room.allowedSince, room.nextCount) = (countBytes(), 0, now + .seconds(1))
+            // To count all partitions of a shard each second could take half of its time.
+            let pause = TimeAmount.milliseconds(Int64(max(1_000, store.groups.count)))
+            (room.counted, room.allowedSince, room.nextCount) = (countBytes(), 0, now + pause)
         }
         return room.counted + room.allowedSince
     }

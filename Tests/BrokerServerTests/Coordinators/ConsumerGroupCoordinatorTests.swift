@@ -51,9 +51,13 @@ final class GroupCoordinatorDriver {
         CoordinatorClient(apiVersion: version, clientID: "app", clientHost: "/10.0.0.1")
     }
 
-    func join(_ memberID: String = "", version: Int16 = 7) -> JoinGroupResponse? {
+    func join(
+        _ memberID: String = "",
+        version: Int16 = 7,
+        group: String = "g"
+    ) -> JoinGroupResponse? {
         var request = JoinGroupRequest()
-        request.groupId = "g"
+        request.groupId = group
         request.memberId = memberID
         request.sessionTimeoutMs = 10_000
         request.rebalanceTimeoutMs = 30_000
@@ -222,6 +226,22 @@ struct ConsumerGroupCoordinatorTests {
         driver.service.listGroups(filter, driver.client(4)) { listed = $0 }
         #expect(listed?.groups.map(\.groupId) == ["g"])
         #expect(listed?.groups.map(\.groupState) == ["Stable"])
+    }
+
+    @Test func `many groups are not counted at every tick`() {
+        let driver = GroupCoordinatorDriver()
+        func pauses() -> [Int] {
+            (0..<4).map { _ in
+                driver.service.tick()
+                return driver.service.ticksUntilCount
+            }
+        }
+        _ = driver.join()
+        #expect(pauses() == [0, 0, 0, 0])
+        for number in 0..<ConsumerGroupCoordinator.countedPerTick {
+            _ = driver.join(group: "g\(number)")
+        }
+        #expect(pauses() == [1, 0, 1, 0])
     }
 
     @Test func `time passes for every group`() throws {

@@ -136,7 +136,13 @@ extension OffsetsPartition {
 
     /// How many members of consumer groups and share groups have others in their group.
     var membersNotAlone: Int {
-        modern.values.lazy.map(\.group.members.count).filter { $0 > 1 }.reduce(0, +)
+        // A key path in a lazy sequence would copy each group.
+        var sum = 0
+        for live in modern.values {
+            let count = live.group.members.count
+            if count > 1 { sum += count }
+        }
+        return sum
     }
 
     /// Whether a name is used by anything but a `ModernGroup`.
