@@ -148,13 +148,14 @@ extension TransactionsPartition: CoordinatorPartition {
         unload(to: .loading)
         phase = .active(leadership.term)
         renewed = RenewedProducers(in: leadership.term)
-        let now = surroundings.clock().uptime
-        nextTimeoutCheck = now + settings.timeoutCheckInterval
-        nextExpirationCheck = now + settings.expirationCheckInterval
+        let now = surroundings.clock()
+        nextTimeoutCheck = now.uptime + settings.timeoutCheckInterval
+        nextExpirationCheck = now.uptime + settings.expirationCheckInterval
         loaded(self)
+        // In any order: to sort them would take most of the time.
+        for (id, one) in store where one.state == .ongoing { deadlines[id] = one.deadline(at: now) }
         // The former coordinator may not have sent its markers.
-        let open = store.sortedKeys { _, one in one.state == .ongoing || one.state.isPrepared }
-        for id in open { follow(id) }
+        for id in store.sortedKeys(where: { _, one in one.state.isPrepared }) { follow(id) }
     }
 
     func stopped() {
