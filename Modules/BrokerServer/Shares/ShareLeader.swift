@@ -59,17 +59,27 @@ final class ShareLeader {
     }
 
     /// Ends locks, and offers records whose pause is over; called ten times a second.
-    func tick(_ now: ShareTime) {
-        guard partition?.knowsSettings == true else { return }
+    ///
+    /// - Parameter credit: once the notes have cost so much, other groups wait for a later tick.
+    /// - Returns: what they have cost: 10 for each note, and 1 for each run in it.
+    @discardableResult
+    func tick(_ now: ShareTime, credit: Int = .max) -> Int {
+        guard partition?.knowsSettings == true else { return 0 }
+        var cost = 0
         for group in table.groups.keys.filter({ table.groups[$0]?.runs.isEmpty == false }) {
+            guard cost < credit else { break }
             guard restsUntil[group] ?? .min <= now.uptime else { continue }
             let step = table.groups[group]?.expire(rules(of: group), now)
-            if let step, !step.changes.isEmpty { take(step, of: group) { _ in } }
+            // A log without room must not use up the credit of the others.
+            if let step, !step.changes.isEmpty, take(step, of: group, completion: { _ in }) {
+                cost += 10 + step.changes.count
+            }
             writeDeadLetters(of: group)
             restsUntil[group] = nextLetters[group] == nil ? table.groups[group]?.nextWork : nil
         }
         for group in preferringNew where table.groups[group] == nil { preferringNew.remove(group) }
         offer()
+        return cost
     }
 }
 

@@ -52,6 +52,11 @@ final class ShareService {
     /// The pause between two lines about the dead letters of one group; milliseconds.
     private static let linePause: Int64 = 600_000
 
+    /// What the ends of locks may cost in one tick: about 2,000 notes.
+    ///
+    /// Each of 200 groups may hold locks in every partition, and after a start they end together.
+    private static let expiryCredit = 20_000
+
     private enum Line { case tooManyGroups, freedPlaces, deadLetters }
 
     init(_ shard: Shard) {
@@ -81,7 +86,8 @@ final class ShareService {
         letterTurns.tick()
         guard !leaders.isEmpty else { return }
         let now = now
-        for leader in Array(leaders.values) { leader.tick(now) }
+        var credit = Self.expiryCredit
+        for leader in Array(leaders.values) { credit -= leader.tick(now, credit: credit) }
     }
 
     /// Makes something that may take long on another thread, and hands it over here.

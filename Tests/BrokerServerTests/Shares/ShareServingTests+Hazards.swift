@@ -63,6 +63,22 @@ extension ShareServingTests {
         }
     }
 
+    @Test func `locks end in a later tick if this one has no credit left`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch(["a"]))
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch() == ["ax1"])
+        let costs: [Int?] = try await broker.reference.run { broker in
+            var later = broker.shard.shares.now
+            later.uptime += 3_600_000
+            let leader = broker.shard.table.partition("t", 0)?.shareLeader
+            return [0, 1, 1].map { leader?.tick(later, credit: $0) }
+        }
+        #expect(costs == [0, 11, 0])
+        #expect(try await member.fetch() == ["ax2"])
+        try await broker.stop()
+    }
+
     func startWithCoordinator(
         shards: Int = 1,
         change: @Sendable (inout BrokerOptions) -> Void = { _ in }
