@@ -28,7 +28,11 @@ final class ShareLeader {
     /// The uptime before which `tick` has nothing to do for a group, unless its runs change.
     ///
     /// Each of 200 groups may leave 20,000 runs behind, in every partition.
-    var restsUntil: [String: Int64] = [:]
+    var restsUntil: [String: Int64] = [:] {
+        didSet { allRestUntil = .min }
+    }
+    /// The same for all groups together: even to look at each one takes too long at every tick.
+    private(set) var allRestUntil = Int64.min
     var search = ShareRoomSearch()
     /// The fetches that wait for records, by group, the oldest first.
     private var waiting: [String: [ShareFetchID]] = [:]
@@ -65,9 +69,19 @@ final class ShareLeader {
     @discardableResult
     func tick(_ now: ShareTime, credit: Int = .max) -> Int {
         guard partition?.knowsSettings == true else { return 0 }
+        // A shard without credit must not go through the groups of all its partitions.
+        let isDue = allRestUntil <= now.uptime && credit > 0
+        let cost = isDue ? endLocks(now, credit: credit) : 0
+        for group in preferringNew where table.groups[group] == nil { preferringNew.remove(group) }
+        offer()
+        return cost
+    }
+
+    private func endLocks(_ now: ShareTime, credit: Int) -> Int {
         var cost = 0
-        for group in table.groups.keys.filter({ table.groups[$0]?.runs.isEmpty == false }) {
-            guard cost < credit else { break }
+        let groups = table.groups.keys.filter { table.groups[$0]?.runs.isEmpty == false }
+        for group in groups {
+            guard cost < credit else { return cost }
             guard restsUntil[group] ?? .min <= now.uptime else { continue }
             let step = table.groups[group]?.expire(rules(of: group), now)
             // A log without room must not use up the credit of the others.
@@ -77,8 +91,9 @@ final class ShareLeader {
             writeDeadLetters(of: group)
             restsUntil[group] = nextLetters[group] == nil ? table.groups[group]?.nextWork : nil
         }
-        for group in preferringNew where table.groups[group] == nil { preferringNew.remove(group) }
-        offer()
+        var earliest = Int64.max
+        for group in groups { earliest = min(earliest, restsUntil[group] ?? Int64.min) }
+        allRestUntil = earliest
         return cost
     }
 }

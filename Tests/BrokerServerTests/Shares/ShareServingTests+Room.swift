@@ -83,14 +83,14 @@ extension ShareServingTests {
         let member = try await ShareMember("1", broker)
         func rest() async throws -> Int64? {
             try await broker.reference.run {
-                $0.shard.table.partition("t", 0)?.leadShares()?.restsUntil["g"]
+                $0.shard.table.partition("t", 0)?.leadShares()?.allRestUntil
             }
         }
         #expect(try await member.fetch() == ["ax1", "bx1"])
         #expect(try await member.say(.init(0, .release), .init(1, .accept)) == KafkaError.none)
         try await eventually { try await rest() == Int64.max }
         #expect(try await member.fetch() == ["ax2"])
-        try await eventually { try await (rest() ?? Int64.max) < Int64.max / 2 }
+        try await eventually { try await (0..<Int64.max / 2).contains(rest() ?? -1) }
         try await broker.stop()
     }
 
