@@ -3,7 +3,7 @@
 struct DistinguishedName: Equatable {
     /// The whole name; empty if it has no parts.
     let text: String
-    /// The most special common name.
+    /// The most special common name; nil if there is none, or if it is no text.
     let commonName: String?
 
     /// The parts that have a short name; all others are written as their number, as Java does.
@@ -29,8 +29,9 @@ struct DistinguishedName: Equatable {
                     let number = Self.number(type.content)
                 else { return nil }
                 let text = Self.text(value)
+                // If it is no text, a more general common name must not stand in for it.
+                if Self.keywords[number] == "CN" { commonName = text }
                 if let keyword = Self.keywords[number], let text {
-                    if keyword == "CN" { commonName = text }
                     joined.append("\(keyword)=\(Self.escaped(text))")
                 } else {
                     joined.append("\(number)=#\(HexText.of(value.whole))")
@@ -62,11 +63,13 @@ struct DistinguishedName: Equatable {
         return parts.map(String.init).joined(separator: ".")
     }
 
-    /// The text of a value; nil if it is of another kind.
+    /// The text of a value; nil if it is of another kind, or its bytes are no text.
+    ///
+    /// Nothing is repaired: that would make one name of different ones.
     private static func text(_ value: DERReader.Value) -> String? {
         let content = value.content
         switch value.tag {
-        case 0x0C, 0x13, 0x16: return String(decoding: content, as: UTF8.self)
+        case 0x0C, 0x13, 0x16: return String(validating: content, as: UTF8.self)
         // T61String: Java, too, takes it for Latin-1.
         case 0x14: return String(String.UnicodeScalarView(content.map(Unicode.Scalar.init)))
         case 0x1E:
@@ -74,7 +77,7 @@ struct DistinguishedName: Equatable {
             let units = stride(from: content.startIndex, to: content.endIndex, by: 2).map {
                 UInt16(content[$0]) << 8 | UInt16(content[$0 + 1])
             }
-            return String(decoding: units, as: UTF16.self)
+            return String(validating: units, as: UTF16.self)
         default: return nil
         }
     }

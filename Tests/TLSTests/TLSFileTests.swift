@@ -220,6 +220,16 @@ import Testing
         #expect(name([wide])?.text == "CN=aé")
     }
 
+    @Test(arguments: [0x0C, 0x13, 0x16, 0x1C, 0x1E] as [UInt8])
+    func `bytes that are no text name no user, and stay different`(tag: UInt8) {
+        let one = der(0x30, der(0x06, commonName) + der(tag, [0xD8, 0xD8]))
+        let other = der(0x30, der(0x06, commonName) + der(tag, [0xD9, 0xD9]))
+        #expect(name([one])?.text.hasPrefix("2.5.4.3=#") == true)
+        #expect(name([one])?.text != name([other])?.text)
+        #expect(name([one])?.commonName == nil)
+        #expect(name([attribute(commonName, "admin")], [one])?.commonName == nil)
+    }
+
     @Test func `damaged bytes are no name, and end nothing`() {
         let whole = der(0x31, attribute(commonName, String(repeating: "n", count: 300)))
         #expect(DistinguishedName(whole[...])?.commonName?.count == 300)
