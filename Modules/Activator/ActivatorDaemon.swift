@@ -31,6 +31,10 @@ public final class ActivatorDaemon: Sendable {
     public static func main(
         services: (ActivatorDaemon) -> [DaemonService]
     ) async -> ExitStatus {
+        if let refusal = ArgumentBytes.refusal(CommandLine.argc, CommandLine.unsafeArgv) {
+            StandardErrorSink.writePlain("\(name): \(refusal)\n")
+            return .usage
+        }
         let arguments = DaemonArguments(
             CommandLine.arguments.dropFirst(),
             program: name,

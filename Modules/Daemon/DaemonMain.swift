@@ -55,6 +55,10 @@ public enum DaemonMain {
         needs: @Sendable (RoleSettings) -> ProcessNeeds = { _ in ProcessNeeds() },
         serve: @Sendable (DaemonStart<RoleSettings>) async -> ExitStatus
     ) async -> ExitStatus {
+        if let refusal = ArgumentBytes.refusal(CommandLine.argc, CommandLine.unsafeArgv) {
+            StandardErrorSink.writePlain("\(name): \(refusal)\n")
+            return .usage
+        }
         let arguments = DaemonArguments(
             arguments.dropFirst(),
             program: name,

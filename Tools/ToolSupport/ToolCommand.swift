@@ -119,6 +119,10 @@ extension ToolCommand {
             for name in ClusterOptions.contextNames { print(name) }
             return
         }
+        if let refusal = ArgumentBytes.refusal(CommandLine.argc, CommandLine.unsafeArgv) {
+            Terminal.say("\(_commandName): \(refusal)")
+            Glibc.exit(ToolStatus.usage.rawValue)
+        }
         refuseUnknownSubcommand()
         await main()
     }

@@ -49,6 +49,11 @@ enum Dispatcher {
 
     /// Becomes the verb's executable.
     static func run(_ verb: String, _ arguments: [String], _ verbs: VerbFinder) {
+        // The verb gets the arguments as texts, and could not tell any more.
+        if let refusal = ArgumentBytes.refusal(CommandLine.argc, CommandLine.unsafeArgv) {
+            complain(refusal)
+            exit(64)
+        }
         guard let path = verbs.path(of: verb) else {
             complain("there is no verb '\(verb)'")
             if let near = verbs.nearest(to: verb) { complain("  Did you mean '\(near)'?") }

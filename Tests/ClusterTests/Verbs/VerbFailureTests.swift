@@ -54,6 +54,7 @@ extension ClusterTests {
                 let unread = try await cluster.attempt("produce", "orders < /")
                 #expect(!unread.isSuccess && unread.errors.contains("cannot read"))
                 try await Self.listToFullDisk(cluster)
+                try await Self.refuseOtherEncodings(cluster)
                 try await Self.produceLargeBatch(cluster)
                 try await Self.produceWithoutKey(cluster)
                 try await Self.produceWithoutAnswers(cluster)
@@ -65,6 +66,20 @@ extension ClusterTests {
                 try await Self.trimShortPartition(cluster)
                 try await Self.trimWhileWritten(cluster)
                 try await Self.backUpWithoutLeader(cluster)
+            }
+        }
+
+        private static func refuseOtherEncodings(_ cluster: TestCluster) async throws {
+            let lines = [
+                "martlet": "backup orders --to", "martlet-backup": "orders --to",
+                "brokerd": "--config", "controllerd": "--config", "martlet-activatord": "--config",
+            ]
+            for (program, words) in lines {
+                let path = try Places.product(program)
+                let line = #"exec '\#(path)' \#(words) "$(printf 'b\344k')""#
+                let refused = try await runCommand("sh", ["-c", line], in: cluster.directory)
+                #expect(refused.exit == .status(64), "\(refused.report)")
+                #expect(refused.errors.contains("is not UTF-8"), "\(refused.report)")
             }
         }
 
