@@ -94,6 +94,12 @@ public struct ClusterOptions: ParsableArguments {
         let name = context ?? Terminal.environment("MARTLET_CONTEXT")
         let path = Self.clientFile
         guard access(path, F_OK) == 0 else {
+            // The file may well be there, and name another cluster than the one on this machine.
+            guard !path.unicodeScalars.contains("\u{FFFD}") else {
+                throw ValidationError(
+                    "the path \(path) is not UTF-8: set XDG_CONFIG_HOME, or give --bootstrap"
+                )
+            }
             guard let name else { return nil }
             throw ValidationError("there is no context '\(name)': \(path) does not exist")
         }

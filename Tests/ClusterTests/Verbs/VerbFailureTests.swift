@@ -81,6 +81,10 @@ extension ClusterTests {
                 #expect(refused.exit == .status(64), "\(refused.report)")
                 #expect(refused.errors.contains("is not UTF-8"), "\(refused.report)")
             }
+            let tool = try Places.product("martlet-topic")
+            let list = #"MARTLET_BOOTSTRAP= XDG_CONFIG_HOME="$(printf 'h\344')" '\#(tool)' list"#
+            let lost = try await runCommand("sh", ["-c", list], in: cluster.directory)
+            #expect(lost.errors.contains("is not UTF-8"), "\(lost.report)")
         }
 
         private static func listToFullDisk(_ cluster: TestCluster) async throws {
