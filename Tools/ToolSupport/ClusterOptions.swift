@@ -57,7 +57,9 @@ public struct ClusterOptions: ParsableArguments {
         }
         return try parts.map { part in
             guard let address = Address(part) else {
-                throw ValidationError("'\(part)' is no address; one looks like 127.0.0.1:9092")
+                throw ValidationError(
+                    "'\(part)' is no address; one looks like 127.0.0.1:9092 or [::1]:9092"
+                )
             }
             return address
         }
