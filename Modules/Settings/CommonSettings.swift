@@ -240,8 +240,3 @@ extension SettingsReader {
         )
     }
 }
-
-extension Address {
-    /// Whether it means every interface.
-    public var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
-}

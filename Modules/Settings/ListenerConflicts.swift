@@ -24,6 +24,6 @@ extension Address {
     fileprivate func covers(_ other: Address) -> Bool {
         guard port == other.port, port != 0 else { return false }
         let isIPv4 = other.host.allSatisfy { $0.isNumber || $0 == "." }
-        return host == other.host || host == "::" || (host == "0.0.0.0" && isIPv4)
+        return host == other.host || isIPv6Wildcard || (isIPv4Wildcard && isIPv4)
     }
 }

@@ -22,6 +22,20 @@ import Testing
         #expect(found == ["advertised.\(key) is 127.0.0.1:0, which nobody can connect to"])
     }
 
+    @Test(arguments: [
+        "0.0.0.0", "0", "0x0", "00.0.0.0", "[::]", "[::0]", "[0:0:0:0:0:0:0:0]", "[::%lo]",
+        "[::ffff:0.0.0.0]",
+    ])
+    func `a wildcard cannot be advertised in any spelling`(host: String) {
+        let found = problems("advertised: {client: \"\(host):9092\"}\n")
+        #expect(found == ["advertised.client is \(host):9092, which nobody can connect to"])
+    }
+
+    @Test(arguments: ["::1", "1::", "::ffff:10.0.0.0", "10.0.0.0", "0.example", "localhost"])
+    func `other hosts are no wildcards`(host: String) {
+        #expect(!Address(host: host, port: 9092).isWildcard)
+    }
+
     @Test func `listeners have names, and the usual one comes first`() throws {
         let settings = try BrokerSettings.parse(
             least + """
