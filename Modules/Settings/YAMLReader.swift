@@ -74,6 +74,10 @@ struct YAMLReader {
             let scalar = event.data.scalar
             try refuse(anchor: scalar.anchor, tag: scalar.tag, line)
             let bytes = UnsafeBufferPointer(start: scalar.value, count: Int(scalar.length))
+            // Escapes can write one. The kernel would take it for the end of a path or a name.
+            guard !bytes.contains(0) else {
+                throw Failure(line: line, sentence: "a text holds a zero byte")
+            }
             let isQuoted = scalar.style != YAML_PLAIN_SCALAR_STYLE
             return (.scalar(String(decoding: bytes, as: UTF8.self), isQuoted: isQuoted), line)
         case YAML_SEQUENCE_START_EVENT:

@@ -31,6 +31,7 @@ private func failure(_ text: String) -> YAMLReader.Failure? {
             ("a: &x 1\nb: *x\n", 1, "anchors"),
             ("a: 1\nb: *x\n", 2, "aliases"),
             ("a: !!str 1\n", 1, "tags"),
+            ("a: \"x\\0y\"\n", 1, "a text holds a zero byte"),
             ("a: 1\n---\nb: 2\n", 2, "a second document"),
             ("a: 1\nb: 2\na: 3\n", 3, "\"a\" is given twice, the first time in line 1"),
             ("? [a]\n: 1\n", 1, "a key must be a plain word"),
