@@ -90,7 +90,9 @@ struct PageRequest: Sendable {
             plain.append(UInt8(digits[0] * 16 + digits[1]))
             rest = rest.dropFirst(2)
         }
-        let text = String(decoding: plain, as: UTF8.self)
+        guard let text = String(validating: plain, as: UTF8.self) else {
+            throw PageFailure(400, "a parameter is not UTF-8")
+        }
         guard plain.allSatisfy({ $0 < 0x80 }) || isReadByBrokers(text) else {
             throw PageFailure(400, "a parameter is too long, or has too many combining marks")
         }

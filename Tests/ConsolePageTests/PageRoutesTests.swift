@@ -141,7 +141,7 @@ import Testing
         "topics?colour=red", "topics?order=age", "topics?offset=-1", "topic", "topic?name=%f",
         "history?topic=a&group=b", "messages?topic=t&cursor=0:-1", "messages?topic=t&cursor=::",
         "messages?topic=t&offset=1&time=1", "messages?topic=t&offset=9223372036854775808",
-        "group?name=a\(String(repeating: "%CC%81", count: 31))",
+        "group?name=a\(String(repeating: "%CC%81", count: 31))", "group?name=a%FF",
     ])
     func `wrong parameters are refused`(target: String) async throws {
         #expect(try await ask("/api/v1/\(target)").status == 400)
