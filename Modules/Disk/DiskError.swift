@@ -96,6 +96,9 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whether the user or the sandbox lacks the right for the call.
     public var isForbidden: Bool { code == EACCES || code == EPERM }
 
+    /// Whether a directory cannot be removed since something is still in it.
+    public var isNotEmpty: Bool { operation == .remove && code == ENOTEMPTY }
+
     /// Whether the medium could not give back what is stored there.
     public var isUnreadable: Bool { operation == .read && code == EIO }
 

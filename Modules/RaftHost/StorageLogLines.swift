@@ -17,7 +17,7 @@ public enum StorageLogLines {
     public static func notRemoved(_ path: String, _ logger: Logger) {
         logger.warning(
             """
-            \(path) is left of a deleted copy, and this daemon's user may not remove it. \
+            \(path) is left of a deleted copy, and this daemon cannot remove all of it. \
             Nothing reads it; remove it by hand to free its room
             """
         )

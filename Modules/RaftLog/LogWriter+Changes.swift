@@ -321,6 +321,7 @@ extension LogWriter {
     /// Removes what a deleted group has left; false if not even that found room.
     ///
     /// What this user may not remove stays: it may be a copy that an operator has saved there.
+    /// So does a file whose name is not UTF-8, which no path of ours can lead to.
     /// Nothing reads it, so that is no reason to end the process.
     private static func clear(
         deleted path: String,
@@ -328,7 +329,7 @@ extension LogWriter {
         ifForbidden tell: (String) -> Void
     ) throws(DiskError) -> Bool {
         do throws(DiskError) { return try clear(path, files) } catch {
-            guard error.isForbidden else { throw error }
+            guard error.isForbidden || error.isNotEmpty else { throw error }
             tell(path)
             return true
         }

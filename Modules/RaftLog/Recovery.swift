@@ -271,7 +271,8 @@ struct Recovery {
                     try reading { () throws(DiskError) in
                         do throws(DiskError) { try Self.removeTree(path, files) } catch {
                             // See `LogWriter.clear(deleted:)`.
-                            guard error.isForbidden, name.hasPrefix("deleted-") else { throw error }
+                            let stays = error.isForbidden || error.isNotEmpty
+                            guard stays, name.hasPrefix("deleted-") else { throw error }
                             options.onForbiddenRemoval(path)
                         }
                     }

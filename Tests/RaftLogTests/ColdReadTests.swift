@@ -261,7 +261,8 @@ import Testing
         #expect(names.compactMap(SegmentPath.first).min() == log.firstIndex)
     }
 
-    @Test func `what may not be removed from a deleted group's directory stays`() throws {
+    @Test(arguments: [EACCES, ENOTEMPTY])
+    func `what cannot be removed from a deleted group's directory stays`(code: Int32) throws {
         let told = Box<String>()
         var options = Self.options
         options.onForbiddenRemoval = { told.set($0) }
@@ -271,7 +272,7 @@ import Testing
         let name = try #require(try harness.files.list(partitions).first)
         try harness.files.makeDirectory("\(partitions)/\(name)/saved")
         // Once for the directory itself, and once as a part of the group's.
-        for _ in 0..<2 { harness.files.fail(.remove, path: "/saved", code: EACCES) }
+        for _ in 0..<2 { harness.files.fail(.remove, path: "/saved", code: code) }
         harness.groups[1001] = nil
         harness.directory.delete(1001) { _ in }
         harness.run()
