@@ -109,9 +109,7 @@ public final class Broker {
         logger: Logger
     ) {
         let metadata = MetadataCache(eventLoop: manager.eventLoop)
-        if let known = journal?.read(of: clusterID) {
-            metadata.restore(known, settledAt: journal?.settingsVersion)
-        }
+        if let journal { metadata.restore(from: journal, of: clusterID) }
         journal?.use { metadata.snapshot }
         let reports = ControllerReports()
         let limits = limits ?? SharedLimits(options)

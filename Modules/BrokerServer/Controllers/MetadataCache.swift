@@ -72,6 +72,12 @@ final class MetadataCache {
         }
     }
 
+    /// Takes what the journal has of this cluster, if anything.
+    func restore(from journal: MetadataJournal, of clusterID: ClusterID?) {
+        guard let known = journal.read(of: clusterID) else { return }
+        restore(known, settledAt: journal.settingsVersion)
+    }
+
     /// Takes what this broker knew when it ran last.
     ///
     /// - Parameter settled: no setting has changed after this version; nil if that is not known.
