@@ -49,6 +49,8 @@ public struct ConsumerGroupSettings: Sendable {
     public var offsetsCheckInterval: TimeAmount = .minutes(10)
     /// Groups of one partition that a tick changes for a deadline; the others wait for the next.
     static let timeoutsPerTick = 100
+    /// Groups of one partition that are searched for deadlines in each tick, on average.
+    static let searchedPerTick = 1_000
     /// Bytes of the ids of a member, its instance and its rack where the coordinator assigns.
     static let nameBytesMax = 1_024
     /// Bytes of identities and subscriptions of a group that the coordinator assigns; 4 MB.

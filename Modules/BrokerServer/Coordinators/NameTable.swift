@@ -27,6 +27,7 @@ struct NameTable<Value> {
     /// The names, in no order.
     var keys: [String] { entries.keys.map(\.text) }
 
+    /// In the order of `keys`.
     var values: some Collection<Value> { entries.values }
 
     // Both subscripts change a value in place: a copy of a group's offsets would take long.

@@ -20,6 +20,8 @@ final class OffsetsPartition {
     private(set) var unreadableRecords = 0
     /// No live group has a deadline before this.
     private(set) var wakeAt = NIODeadline.distantFuture
+    /// How many ticks pass before deadlines are searched again.
+    private var ticksUntilSearch = 0
 
     /// Called when this broker has begun to coordinate the groups.
     var loaded: (OffsetsPartition) -> Void = { _ in }
@@ -306,19 +308,30 @@ extension OffsetsPartition {
         return .success(results)
     }
 
-    /// Lets time pass for every group that has something due.
+    /// Lets time pass for every group that has something due; among many groups a little late.
     func tick() {
+        ticksUntilSearch = max(0, ticksUntilSearch - 1)
         let now = clock()
+        guard ticksUntilSearch == 0, min(wakeAt, modernWakeAt) <= now.uptime else { return }
         tickModernGroups(now)
+        tickClassicGroups(now)
+        // What this tick has left over does not wait.
+        guard min(wakeAt, modernWakeAt) > now.uptime else { return }
+        ticksUntilSearch = (groups.count + modern.count) / ConsumerGroupSettings.searchedPerTick
+    }
+
+    private func tickClassicGroups(_ now: CoordinatorTime) {
         guard wakeAt <= now.uptime, case .active = phase else { return }
         wakeAt = .distantFuture
-        var left = ConsumerGroupSettings.timeoutsPerTick
-        let deadlines: [(String, NIODeadline)] = groups.map { ($0.key, $0.value.wakeAt) }
-        for (id, due) in deadlines {
+        // A group that has nothing to write or to answer counts a tenth.
+        var left = 10 * ConsumerGroupSettings.timeoutsPerTick
+        // Pairs of names and groups would copy each group.
+        let deadlines: [NIODeadline] = groups.values.map { $0.wakeAt }
+        for (id, due) in zip(groups.keys, deadlines) {
             if due <= now.uptime, left > 0 {
                 guard groups[id] != nil else { continue }
                 let actions = withGroup(id, now) { $0.tick(now) }
-                if !actions.isEmpty { left -= 1 }
+                left -= actions.isEmpty ? 1 : 10
                 perform(actions, of: id)
                 forgetIfIdle(id)
             } else {

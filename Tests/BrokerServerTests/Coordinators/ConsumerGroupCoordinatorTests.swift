@@ -244,6 +244,27 @@ struct ConsumerGroupCoordinatorTests {
         #expect(pauses() == [1, 0, 1, 0])
     }
 
+    @Test func `many groups are not searched for deadlines at every tick`() throws {
+        let driver = GroupCoordinatorDriver()
+        let table = try driver.service.partition(of: "g").get()
+        let all: [String] = (0..<20_000).map { "g\($0)" }
+        let names = all.filter { (try? driver.service.partition(of: $0).get()) === table }
+        func groupsLeft(ticks: Int) -> [Int] {
+            (0..<ticks).map { _ in
+                table.tick()
+                return table.groups.count
+            }
+        }
+        // Nobody comes back with the id that a first join has got.
+        for name in names.prefix(1_500) { _ = driver.join(group: name) }
+        driver.clock.seconds += 5
+        for name in names.suffix(2_000) { _ = driver.join(group: name) }
+        driver.clock.seconds += 6
+        #expect(groupsLeft(ticks: 2) == [2_500, 2_000])
+        driver.clock.seconds += 5
+        #expect(groupsLeft(ticks: 3) == [2_000, 1_000, 0])
+    }
+
     @Test func `time passes for every group`() throws {
         let driver = GroupCoordinatorDriver()
         let id = try #require(driver.join()).memberId
