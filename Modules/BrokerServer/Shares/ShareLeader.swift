@@ -64,8 +64,9 @@ final class ShareLeader {
 
     /// Ends locks, and offers records whose pause is over; called ten times a second.
     ///
-    /// - Parameter credit: once the notes have cost so much, other groups wait for a later tick.
-    /// - Returns: what they have cost: 10 for each note, and 1 for each run in it.
+    /// - Parameter credit: once the groups have cost so much, the others wait for a later tick.
+    /// - Returns: what they have cost: 10 for each that does not rest, 1 for each run in its note,
+    ///   and 1 for each two groups in the table if that was searched.
     @discardableResult
     func tick(_ now: ShareTime, credit: Int = .max) -> Int {
         guard partition?.knowsSettings == true else { return 0 }
@@ -84,9 +85,10 @@ final class ShareLeader {
             guard cost < credit else { return cost }
             guard restsUntil[group] ?? .min <= now.uptime else { continue }
             let step = table.groups[group]?.expire(rules(of: group), now)
-            // A log without room must not use up the credit of the others.
+            // Also without a note: a group whose dead letters wait never rests.
+            cost += 10
             if let step, !step.changes.isEmpty, take(step, of: group, completion: { _ in }) {
-                cost += 10 + step.changes.count
+                cost += step.changes.count
             }
             writeDeadLetters(of: group)
             restsUntil[group] = nextLetters[group] == nil ? table.groups[group]?.nextWork : nil
@@ -94,7 +96,7 @@ final class ShareLeader {
         var earliest = Int64.max
         for group in groups { earliest = min(earliest, restsUntil[group] ?? Int64.min) }
         allRestUntil = earliest
-        return cost
+        return cost + table.groups.count / 2
     }
 }
 

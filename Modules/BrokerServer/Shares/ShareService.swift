@@ -43,6 +43,8 @@ final class ShareService {
     private let eventLoop: any EventLoop
     private let logger: Logger
     private let counters: [ShareEvent: CounterMetric]
+    /// With which of `leaders` the next tick begins: the last one that had credit.
+    private var firstPlace = 0
     private var nextFetch: UInt64 = 0
     private var unheardEnd = Int64.max
     private var lines = LineBudget<Line>()
@@ -52,7 +54,7 @@ final class ShareService {
     /// The pause between two lines about the dead letters of one group; milliseconds.
     private static let linePause: Int64 = 600_000
 
-    /// What the ends of locks may cost in one tick: about 2,000 notes.
+    /// What the ends of locks may cost in one tick: about 2,000 groups.
     ///
     /// Each of 200 groups may hold locks in every partition, and after a start they end together.
     private static let expiryCredit = 20_000
@@ -87,7 +89,12 @@ final class ShareService {
         guard !leaders.isEmpty else { return }
         let now = now
         var credit = Self.expiryCredit
-        for leader in Array(leaders.values) { credit -= leader.tick(now, credit: credit) }
+        let (all, first) = (Array(leaders.values), firstPlace)
+        for step in all.indices {
+            let place = (first + step) % all.count
+            if credit > 0 { firstPlace = place }
+            credit -= all[place].tick(now, credit: credit)
+        }
     }
 
     /// Makes something that may take long on another thread, and hands it over here.

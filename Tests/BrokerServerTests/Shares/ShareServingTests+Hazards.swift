@@ -79,6 +79,20 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `dead letters that wait use up the credit of a tick`() async throws {
+        let (broker, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
+        try await produce(client, testBatch(["a"]))
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch() == ["ax1"])
+        #expect(try await member.say(.init(0, .reject)) == KafkaError.none)
+        let costs: [Int?] = try await broker.reference.run { broker in
+            let leader = broker.shard.table.partition("t", 0)?.shareLeader
+            return [0, 1].map { leader?.tick(broker.shard.shares.now, credit: $0) }
+        }
+        #expect(costs == [0, 10])
+        try await broker.stop()
+    }
+
     func startWithCoordinator(
         shards: Int = 1,
         change: @Sendable (inout BrokerOptions) -> Void = { _ in }
