@@ -64,18 +64,28 @@ final class ShareLeader {
 
     /// Ends locks, and offers records whose pause is over; called ten times a second.
     ///
-    /// - Parameter credit: once the groups have cost so much, the others wait for a later tick.
+    /// - Parameters:
+    ///   - credit: once the groups have cost so much, the others wait for a later tick.
+    ///   - offers: whether to offer records even if no group had anything due.
     /// - Returns: what they have cost: 10 for each that does not rest, 1 for each run in its note,
     ///   and 1 for each two groups in the table if that was searched.
     @discardableResult
-    func tick(_ now: ShareTime, credit: Int = .max) -> Int {
+    func tick(_ now: ShareTime, credit: Int = .max, offers: Bool = true) -> Int {
         guard partition?.knowsSettings == true else { return 0 }
         // A shard without credit must not go through the groups of all its partitions.
         let isDue = allRestUntil <= now.uptime && credit > 0
         let cost = isDue ? endLocks(now, credit: credit) : 0
+        guard offers || cost > 0 else { return 0 }
         for group in preferringNew where table.groups[group] == nil { preferringNew.remove(group) }
         offer()
         return cost
+    }
+
+    /// How many groups a tick looks up when it offers records; 20 runs count as one more.
+    var offerCount: Int {
+        var count = waiting.count + preferringNew.count
+        for group in waiting.keys { count += (table.groups[group]?.runs.count ?? 0) / 20 }
+        return count
     }
 
     private func endLocks(_ now: ShareTime, credit: Int) -> Int {

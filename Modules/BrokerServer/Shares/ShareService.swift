@@ -45,6 +45,8 @@ final class ShareService {
     private let counters: [ShareEvent: CounterMetric]
     /// With which of `leaders` the next tick begins: the last one that had credit.
     private var firstPlace = 0
+    /// How many ticks pass before all partitions offer records again.
+    private var ticksUntilOffer = 0
     private var nextFetch: UInt64 = 0
     private var unheardEnd = Int64.max
     private var lines = LineBudget<Line>()
@@ -58,6 +60,11 @@ final class ShareService {
     ///
     /// Each of 200 groups may hold locks in every partition, and after a start they end together.
     private static let expiryCredit = 20_000
+
+    /// So many groups of partitions are offered records for each tick, on average.
+    ///
+    /// New records are offered at once; mostly it is the end of a pause that waits for a tick.
+    static let offeredPerTick = 5_000
 
     private enum Line { case tooManyGroups, freedPlaces, deadLetters }
 
@@ -90,10 +97,16 @@ final class ShareService {
         let now = now
         var credit = Self.expiryCredit
         let (all, first) = (Array(leaders.values), firstPlace)
+        let offers = ticksUntilOffer == 0
+        if offers {
+            ticksUntilOffer = all.reduce(0) { $0 + $1.offerCount } / Self.offeredPerTick
+        } else {
+            ticksUntilOffer -= 1
+        }
         for step in all.indices {
             let place = (first + step) % all.count
             if credit > 0 { firstPlace = place }
-            credit -= all[place].tick(now, credit: credit)
+            credit -= all[place].tick(now, credit: credit, offers: offers)
         }
     }
 

@@ -93,6 +93,26 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `very many groups are not offered records at every tick`() async throws {
+        let (broker, _) = try await start()
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch().isEmpty)
+        let counts: [Int?] = try await broker.reference.run { broker in
+            let leader = broker.shard.table.partition("t", 0)?.shareLeader
+            let names: [String] = (0..<2 * ShareService.offeredPerTick).map { "gone\($0)" }
+            leader?.preferringNew = Set(names)
+            var counts: [Int?] = []
+            for _ in 0..<4 {
+                leader?.preferringNew.insert("gone")
+                broker.shard.shares.tick()
+                counts.append(leader?.preferringNew.count)
+            }
+            return counts
+        }
+        #expect(counts == [0, 1, 1, 0])
+        try await broker.stop()
+    }
+
     func startWithCoordinator(
         shards: Int = 1,
         change: @Sendable (inout BrokerOptions) -> Void = { _ in }
