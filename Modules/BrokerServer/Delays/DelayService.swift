@@ -107,8 +107,16 @@ final class DelayService {
         readers = []
     }
 
+    /// Whether a tick goes through the partitions: with many of them only every fifth one does.
+    ///
+    /// No delayed message is late by that, since timers are set a second ahead.
+    static func looks(atTick ticks: UInt64, partitions count: Int) -> Bool {
+        count <= 1_000 || ticks % 5 == 0
+    }
+
     /// Does the regular work; called ten times a second.
     func tick(_ ticks: UInt64) {
+        guard Self.looks(atTick: ticks, partitions: partitions.count) else { return }
         // Each partition is the first one in turn: those at the end may find no room.
         let all = partitions.sorted { $0.key < $1.key }.map(\.value)
         for place in all.indices {

@@ -241,6 +241,12 @@ import Testing
         #expect(pages.count == 0 && MemoryLayout<HeldMessage>.stride == 32)
     }
 
+    @Test func `many partitions are looked at twice a second, also at the full second`() {
+        let ticks: [UInt64] = Array(1...10)
+        #expect(ticks.allSatisfy { DelayService.looks(atTick: $0, partitions: 1_000) })
+        #expect(ticks.filter { DelayService.looks(atTick: $0, partitions: 1_001) } == [5, 10])
+    }
+
     @Test func `no delayed message is due before 1970`() {
         #expect(HeldMessage(id: 1, .delayed, due: .min, entry: 1, position: 1, length: 9).due == 0)
     }
