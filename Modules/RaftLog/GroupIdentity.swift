@@ -52,6 +52,13 @@ public struct GroupIdentity: Hashable, Sendable {
     /// The directory's name below `partitions/`.
     var directoryName: String { "\(topicID)-\(partition)" }
 
+    /// Whether some group's directory could have this name.
+    static func isDirectoryName(_ name: String) -> Bool {
+        let number = name.dropFirst(36)
+        return UniqueID(name.prefix(36)) != nil && number.first == "-"
+            && Int64(number.dropFirst()) != nil
+    }
+
     func write(to writer: inout ByteWriter) {
         writer.put(group.rawValue)
         writer.put(topicID.id)

@@ -248,8 +248,8 @@ struct Recovery {
         for path in dirty.directories { try files.syncDirectory(path) }
     }
 
-    /// Takes deleted groups' directories out of the way; a directory that no group owns is a
-    /// refusal.
+    /// Takes deleted groups' directories out of the way; a group's directory whose group is not
+    /// known is a refusal.
     ///
     /// - Returns: those that are left to be removed later, since there is enough room without that.
     private func removeDeleted(
@@ -285,6 +285,9 @@ struct Recovery {
                     try reading { () throws(DiskError) in try files.rename(path, to: grave) }
                 }
                 graves.append(grave)
+            } else if !GroupIdentity.isDirectoryName(name) {
+                // No log ever had this name, so it tells of no lost vote: somebody has put it here.
+                continue
             } else if fold.mayLackGroups {
                 // The record of this group may have been in a damaged frame: so the directory is
                 // renamed and kept.

@@ -27,6 +27,28 @@ import Testing
         files.restart(after: .nothing)
     }
 
+    @Test func `what cannot be a group's directory is left alone, and stops no start`() throws {
+        let files = Harness.newFiles()
+        try fill(files, groups: 1)
+        let partitions = "\(Harness.root)/partitions"
+        let name = Harness.identity(1001).directoryName
+        _ = try files.open("\(partitions)/notes.txt", .create)
+        try files.makeDirectory("\(partitions)/\(name).saved")
+        let harness = try Harness(files, options: Self.options)
+        #expect(harness.groups.count == 1)
+        #expect(try files.list(partitions) == [name, "\(name).saved", "notes.txt"])
+    }
+
+    @Test func `the directory of a group that is not known stops the start`() throws {
+        let files = Harness.newFiles()
+        try fill(files, groups: 1)
+        let path = "\(Harness.root)/partitions/\(Harness.identity(1002).directoryName)"
+        try files.makeDirectory(path)
+        #expect(throws: RaftLogError.missingHardState(path: path)) {
+            _ = try Harness(files, options: Self.options)
+        }
+    }
+
     @Test func `a start syncs no group's files, and the next one finds nothing to do`() throws {
         let files = Harness.newFiles(isLogging: true)
         try fill(files, groups: 20)
