@@ -54,6 +54,15 @@ public struct Interruption: Error {
         return try await body()
     }
 
+    /// Runs quick steps that belong together; a signal ends the process only after the last one.
+    ///
+    /// From now on, a reader of the output that goes away, as `| head` does, ends nothing.
+    public static func finishFirst(_ steps: () throws -> Void) async throws {
+        signal(SIGPIPE, SIG_IGN)
+        try await putOff(saying: "martlet: interrupted: finishing what has begun") { try steps() }
+        do throws(Interruption) { try check() } catch { error.endProcess() }
+    }
+
     /// Throws if a signal was put off.
     public static func check() throws(Interruption) {
         let number = pending.load(ordering: .relaxed)

@@ -61,6 +61,10 @@ struct Init: ToolCommand {
 
     func perform() async throws {
         let store = try CertificateStore(options, days: validity.days, isNew: true)
+        try await Interruption.finishFirst { try fill(store) }
+    }
+
+    private func fill(_ store: CertificateStore) throws {
         let changed = try changedMachines(store)
         var clients = client
         if SmallFiles.names(in: "\(store.folder)/clients").isEmpty,

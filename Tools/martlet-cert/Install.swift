@@ -64,8 +64,7 @@ struct Install: ToolCommand {
 
     func perform() async throws {
         var files = try Self.files(in: folder)
-        var daemons = try daemons()
-        try refuseSharedPorts(daemons)
+        try refuseSharedPorts(try daemons())
         let tls = "\(settingsFolder)/tls"
         if keepAuthorities { files = try files.map { try Self.joined($0, withThatIn: tls) } }
         try askAboutAuthorities(files, in: tls)
@@ -82,8 +81,12 @@ struct Install: ToolCommand {
             }
         }
         if !yes { try askAboutRevoked(files, in: tls) }
+        try await Interruption.finishFirst { [files] in try install(files, in: tls) }
+    }
+
+    private func install(_ files: [(name: String, text: String)], in tls: String) throws {
         // Settings that were edited while a question waited must not be written over.
-        daemons = try self.daemons()
+        let daemons = try self.daemons()
         try refuseSharedPorts(daemons)
         // Otherwise a renewal would open the keys to the daemons' group again.
         let asCredentials =

@@ -38,6 +38,10 @@ struct Renew: ToolCommand {
 
     func perform() async throws {
         let store = try CertificateStore(options, days: validity.days)
+        try await Interruption.finishFirst { try renew(in: store) }
+    }
+
+    private func renew(in store: CertificateStore) throws {
         let machines = try store.machines()
         let clients = SmallFiles.names(in: "\(store.folder)/clients")
         for name in name

@@ -20,6 +20,10 @@ struct Revoke: ToolCommand {
 
     func perform() async throws {
         let store = try CertificateStore(options)
+        try await Interruption.finishFirst { try revoke(in: store) }
+    }
+
+    private func revoke(in store: CertificateStore) throws {
         var unknown: [String] = []
         var revoked: [(StoredAuthority, owner: String)] = []
         for name in name {
