@@ -24,25 +24,30 @@ public func saying(
     try await body()
 }
 
-/// A SIGINT or SIGTERM that was put off, so that a tool can stop in order.
+/// A SIGINT, SIGTERM or SIGHUP that was put off, so that a tool can stop in order.
 public struct Interruption: Error {
     /// The signal that was put off; 0 if none has come.
     private static let pending = Atomic<Int32>(0)
     private let number: Int32
 
+    /// The signals that ask a tool to end, without those that it was started to ignore.
+    public static var signals: [Int32] { [SIGINT, SIGTERM, SIGHUP].filter { !isIgnored($0) } }
+
     /// Runs `body`, which should call ``check()`` wherever it can stop.
     ///
-    /// The first signal only writes a line to stderr. A second one ends the process at once.
+    /// The first signal only writes a line to stderr. A second one ends the process at once,
+    /// unless it is SIGHUP: when a terminal is closed, both the shell and the kernel send that.
     public static func putOff<Value>(
         saying line: String,
         during body: () async throws -> Value
     ) async rethrows -> Value {
         lastWords = strdup("\(line)\n")
         pending.store(0, ordering: .relaxed)
-        let numbers = [SIGINT, SIGTERM].filter { !isIgnored($0) }
+        let numbers = signals
         for number in numbers {
             signal(number) { number in
-                if Interruption.pending.exchange(number, ordering: .relaxed) != 0 {
+                let former = Interruption.pending.exchange(number, ordering: .relaxed)
+                if former != 0, number != SIGHUP {
                     signal(number, SIG_DFL)
                     raise(number)
                 } else if let text = lastWords {

@@ -65,12 +65,13 @@ final class SharedPrinting: Sendable {
             input.yield(.consumer(event))
         }
         // A member that does not say goodbye keeps its partitions until its session runs out.
-        let signals = [SIGINT, SIGTERM].map { number in
+        let signals = Interruption.signals.map { number in
             signal(number, SIG_IGN)
             let source = DispatchSource.makeSignalSource(signal: number)
             source.setEventHandler { @Sendable [self] in
                 self.isInterrupted.withLock { $0 = true }
-                signal(number, SIG_DFL)
+                // A closed terminal brings SIGHUP twice.
+                if number != SIGHUP { signal(number, SIG_DFL) }
                 input.finish()
             }
             source.resume()

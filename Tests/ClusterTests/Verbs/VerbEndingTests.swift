@@ -128,8 +128,9 @@ extension ClusterTests {
             }
         }
 
-        @Test func `a retry puts a signal off while it asks for its lock`() async throws {
-            try await run("letters-asking") { cluster in
+        @Test(arguments: [SIGINT, SIGHUP])
+        func `a retry puts a signal off while it asks for its lock`(number: Int32) async throws {
+            try await run("letters-asking-\(number)") { cluster in
                 try await cluster.succeed("topic", "create letters --partitions 1")
                 let headers = ["reason=x", "topic=a", "partition=0"]
                     .map { "--header martlet-dead-letter-\($0)" }.joined(separator: " ")
@@ -149,8 +150,8 @@ extension ClusterTests {
                 try await eventually("it waits", within: .seconds(60)) {
                     readFile(log).contains("waiting")
                 }
-                retry.send(SIGINT)
-                #expect(try await retry.waitForExit(within: .seconds(30)) == .signal(SIGINT))
+                retry.send(number)
+                #expect(try await retry.waitForExit(within: .seconds(30)) == .signal(number))
                 #expect(readFile(log).contains("interrupted"))
                 await lock.release()
                 await client.close()
