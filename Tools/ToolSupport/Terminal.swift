@@ -76,18 +76,6 @@ public enum Terminal {
         return answer == "y" || answer == "yes"
     }
 
-    /// Asks a person for a password, which is not shown; nil if nobody is there.
-    ///
-    /// What is piped in stays unread.
-    public static func password(_ question: String) -> String? {
-        // Without a terminal nobody would see the question, as when a shell completes a word.
-        guard isatty(STDERR_FILENO) == 1 else { return nil }
-        let terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)
-        guard terminal >= 0 else { return nil }
-        close(terminal)
-        return getpass("\(question): ").map { String(cString: $0) }
-    }
-
     /// The width of the terminal behind stderr; 80 if it does not say.
     public static var columns: Int {
         var size = winsize()

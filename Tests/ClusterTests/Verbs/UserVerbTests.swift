@@ -298,6 +298,16 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a signal at the question for a password ends the verb`() async throws {
+            try await TestCluster.run("user-question", Self.oneBroker) { cluster in
+                let typed = try await cluster.script(
+                    script("type_password.py"),
+                    [Places.product("martlet-user"), cluster.bootstrap]
+                )
+                #expect(typed.isSuccess, "\(typed.report)")
+            }
+        }
+
         @Test func `produce names the right that its user lacks`() async throws {
             try await TestCluster.run("produce-right", Self.oneBroker) { cluster in
                 try await cluster.succeed("topic", "create a --partitions 1")
