@@ -85,11 +85,18 @@ public struct PrincipalRules: Equatable, Sendable {
     /// - Parameters:
     ///   - subject: the whole name as RFC 2253 writes it: `CN=alice,OU=payments,O=Example`.
     ///   - commonName: the common name in it.
-    public func principal(subject: String, commonName: String?) -> Principal? {
+    ///   - isReadable: whether all its parts with a short name are text. If not, no pattern can
+    ///     tell whether it is meant, and the next part or rule must not stand in.
+    public func principal(
+        subject: String,
+        commonName: String?,
+        isReadable: Bool = true
+    ) -> Principal? {
         guard subject.utf8.count <= Self.subjectBytesMax else { return nil }
         guard !rules.isEmpty else { return Self.principal(named: commonName ?? "") }
         for rule in rules {
             guard let pattern = rule.pattern else { return Self.principal(named: subject) }
+            guard isReadable else { return nil }
             guard let groups = pattern.match(subject) else { continue }
             let name = Self.fill(rule.replacement, groups)
             switch rule.letters {

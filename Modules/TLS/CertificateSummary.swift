@@ -6,6 +6,8 @@ public struct CertificateSummary: Hashable, Sendable {
     public var subject: String
     /// The common name in it: `alice`; nil if it has none.
     public var commonName: String?
+    /// Whether all parts of the subject that have a short name, such as OU, are text.
+    public var isSubjectReadable: Bool
     /// Who vouches for it, written like the subject.
     public var issuer: String
     /// The host names that it is for.
@@ -55,6 +57,7 @@ public struct CertificateSummary: Hashable, Sendable {
         let names = (try? certificate.toDERBytes()).flatMap(Self.names)
         subject = names?.subject.text ?? ""
         commonName = names?.subject.commonName
+        isSubjectReadable = names?.subject.isReadable ?? false
         issuer = names?.issuer.text ?? ""
         serial = SerialNumber.text(certificate.serialNumber)
         notBefore = certificate.notValidBefore

@@ -5,6 +5,8 @@ struct DistinguishedName: Equatable {
     let text: String
     /// The most special common name; nil if there is none, or if it is no text.
     let commonName: String?
+    /// Whether all parts that have a short name are text, so that patterns can find them.
+    let isReadable: Bool
 
     /// The parts that have a short name; all others are written as their number, as Java does.
     private static let keywords = [
@@ -17,6 +19,7 @@ struct DistinguishedName: Equatable {
     init?(_ name: ArraySlice<UInt8>) {
         var parts: [String] = []
         var commonName: String?
+        var isReadable = true
         var names = DERReader(name)
         while !names.isAtEnd {
             guard let set = names.next(DERReader.set) else { return nil }
@@ -34,6 +37,7 @@ struct DistinguishedName: Equatable {
                 if let keyword = Self.keywords[number], let text {
                     joined.append("\(keyword)=\(Self.escaped(text))")
                 } else {
+                    if Self.keywords[number] != nil { isReadable = false }
                     joined.append("\(number)=#\(HexText.of(value.whole))")
                 }
             }
@@ -41,6 +45,7 @@ struct DistinguishedName: Equatable {
         }
         self.text = parts.reversed().joined(separator: ",")
         self.commonName = commonName
+        self.isReadable = isReadable
     }
 
     /// An object identifier with dots.

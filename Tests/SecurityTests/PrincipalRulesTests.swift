@@ -44,6 +44,19 @@ import Testing
         #expect(user([#"RULE:CN=a\/b/a\/b \$1/"#], "CN=a/b") == "a/b $1")
     }
 
+    @Test func `no pattern passes over a part that is no text`() throws {
+        let subject = "CN=admin,2.5.4.11=#1c0400000067"
+        func named(_ texts: String...) throws -> String? {
+            let rules = try PrincipalRules(texts: texts)
+            return rules.principal(subject: subject, commonName: "admin", isReadable: false)?.name
+        }
+        let names = try [
+            named("RULE:.*,OU=g/guest/", "RULE:CN=([^,]+),.*/$1/"),
+            named("RULE:.*,OU=g/guest/", "DEFAULT"), named("DEFAULT"), named(),
+        ]
+        #expect(names == [nil, nil, subject, "admin"])
+    }
+
     @Test func `a rule that is wrong is refused with the reason`() {
         for (rule, reason) in [
             ("CN=x", "begins with RULE:"), ("RULE:x", "of the form"), ("RULE:x/y", "of the form"),

@@ -216,6 +216,7 @@ import Testing
         let mail: [UInt8] = [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 9, 1]
         let rare = name([attribute(mail, "a", tag: 0x16)])
         #expect(rare?.text == "1.2.840.113549.1.9.1=#160161")
+        #expect(rare?.isReadable == true)
         let wide = der(0x30, der(0x06, commonName) + der(0x1E, [0, 0x61, 0, 0xE9]))
         #expect(name([wide])?.text == "CN=aé")
     }
@@ -227,6 +228,7 @@ import Testing
         #expect(name([one])?.text.hasPrefix("2.5.4.3=#") == true)
         #expect(name([one])?.text != name([other])?.text)
         #expect(name([one])?.commonName == nil)
+        #expect(name([one])?.isReadable == false)
         #expect(name([attribute(commonName, "admin")], [one])?.commonName == nil)
     }
 

@@ -41,7 +41,11 @@ public final class ClientListener: Sendable {
 
     /// The user whom a client's certificate stands for; nil if it is nobody's.
     func principal(of certificate: CertificateSummary) -> Principal? {
-        principals.principal(subject: certificate.subject, commonName: certificate.commonName)
+        principals.principal(
+            subject: certificate.subject,
+            commonName: certificate.commonName,
+            isReadable: certificate.isSubjectReadable
+        )
     }
 
     /// The most that is read from a socket at a time, in bytes.
