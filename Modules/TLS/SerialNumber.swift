@@ -10,17 +10,24 @@ public enum SerialNumber {
     ///
     /// It may look as `openssl x509 -serial` and browsers write it: with or without colons, in
     /// capitals or not. What follows a `#` is left out. `isValid` is false if the line holds
-    /// anything else, or too many digits.
+    /// anything else, or too many digits. Blanks may only stand between pairs of digits: else two
+    /// numbers, or a number and a date, would be taken for one that no certificate has.
     public static func read(_ line: some Sequence<UInt8>) -> (serial: String?, isValid: Bool) {
-        var text = String(decoding: line.prefix { $0 != UInt8(ascii: "#") }, as: UTF8.self)
-            .lowercased().filter { !$0.isWhitespace && $0 != ":" }
+        let written = String(decoding: line.prefix { $0 != UInt8(ascii: "#") }, as: UTF8.self)
+            .lowercased()
+        let labels: [Substring] = ["serial", "=", "serial=", "0x"]
+        let words: [Substring] = written.split(whereSeparator: \.isWhitespace)
+        let groups = words.filter { !labels.contains($0) }
+        let isOne = groups.count <= 1 || groups.allSatisfy { $0.count == 2 }
+        var text: String = written.filter { !$0.isWhitespace && $0 != ":" }
         for prefix in ["serial=", "0x"] where text.hasPrefix(prefix) {
             text.removeFirst(prefix.count)
         }
         let number = text.prefix { $0.isASCII && $0.isHexDigit }
         guard !number.isEmpty else { return (nil, text.isEmpty) }
         let digits = number.drop { $0 == "0" }
-        return (digits.isEmpty ? "0" : String(digits), number == text && number.count <= 64)
+        let isValid = isOne && number == text && number.count <= 64
+        return (digits.isEmpty ? "0" : String(digits), isValid)
     }
 
     /// Reads a list of one number per line; empty lines and comments are left out.
@@ -31,9 +38,12 @@ public enum SerialNumber {
             omittingEmptySubsequences: false
         )
         for (index, line) in lines.enumerated() {
-            let (serial, isValid) = read(line)
-            guard isValid else { throw .noSerialNumber(path: path, line: index + 1) }
-            if let serial { serials.insert(serial) }
+            // A carriage return alone ends a line, too, and with it a comment.
+            for part in line.split(separator: UInt8(ascii: "\r")) {
+                let (serial, isValid) = read(part)
+                guard isValid else { throw .noSerialNumber(path: path, line: index + 1) }
+                if let serial { serials.insert(serial) }
+            }
         }
         return serials
     }

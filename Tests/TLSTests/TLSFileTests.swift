@@ -160,6 +160,14 @@ import Testing
         }
     }
 
+    @Test func `no serial number is lost in what stands beside it`() throws {
+        for line in ["4141 5252", "4141 ada", "4141\t20270105"] {
+            #expect(!SerialNumber.read(line.utf8).isValid, "\(line)")
+        }
+        try folder.write("list", "0A 1b 2C\nserial = 00FF\n4141 # one\r5252 # another\r")
+        #expect(try SerialNumber.list(folder.file("list")) == ["a1b2c", "ff", "4141", "5252"])
+    }
+
     @Test func `serial numbers are read as people write them`() throws {
         try folder.write(
             "list",
