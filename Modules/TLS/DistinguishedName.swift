@@ -3,7 +3,7 @@
 struct DistinguishedName: Equatable {
     /// The whole name; empty if it has no parts.
     let text: String
-    /// The most special common name; nil if there is none, or if it is no text.
+    /// The most special common name; nil if there is none, if it is no text, or if two are joined.
     let commonName: String?
     /// Whether all parts that have a short name are text, so that patterns can find them.
     let isReadable: Bool
@@ -25,6 +25,7 @@ struct DistinguishedName: Equatable {
             guard let set = names.next(DERReader.set) else { return nil }
             var attributes = DERReader(set.content)
             var joined: [String] = []
+            var hasCommonName = false
             while !attributes.isAtEnd {
                 guard let attribute = attributes.next(DERReader.sequence) else { return nil }
                 var fields = DERReader(attribute.content)
@@ -33,7 +34,11 @@ struct DistinguishedName: Equatable {
                 else { return nil }
                 let text = Self.text(value)
                 // If it is no text, a more general common name must not stand in for it.
-                if Self.keywords[number] == "CN" { commonName = text }
+                if Self.keywords[number] == "CN" {
+                    // Of `CN=bob+CN=admin` neither is the more special one.
+                    commonName = hasCommonName ? nil : text
+                    hasCommonName = true
+                }
                 if let keyword = Self.keywords[number], let text {
                     joined.append("\(keyword)=\(Self.escaped(text))")
                 } else {

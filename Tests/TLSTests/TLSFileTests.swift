@@ -213,6 +213,10 @@ import Testing
         #expect(found?.commonName == "alice")
         let joined = name([attribute(commonName, "alice"), attribute(unit, "a")])
         #expect(joined?.text == "CN=alice+OU=a")
+        #expect(joined?.commonName == "alice")
+        let two = name([attribute(commonName, "bob"), attribute(commonName, "admin")])
+        #expect(two?.text == "CN=bob+CN=admin")
+        #expect(two?.commonName == nil)
         #expect(name()?.text == "")
         #expect(name()?.commonName == nil)
     }
