@@ -101,7 +101,11 @@ public struct PrincipalRules: Equatable, Sendable {
             let name = Self.fill(rule.replacement, groups)
             switch rule.letters {
             case .asTheyAre: return Self.principal(named: name)
-            case .lower: return Self.principal(named: name.lowercased())
+            case .lower:
+                // The signs for ohms, kelvins and angstroms would become letters of other names.
+                let signs: [UInt32] = [0x2126, 0x212A, 0x212B]
+                if name.unicodeScalars.contains(where: { signs.contains($0.value) }) { return nil }
+                return Self.principal(named: name.lowercased())
             case .upper: return Self.principal(named: name.uppercased())
             }
         }

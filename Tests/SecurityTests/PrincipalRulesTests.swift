@@ -57,6 +57,11 @@ import Testing
         #expect(names == [nil, nil, subject, "admin"])
     }
 
+    @Test func `lower case makes no letter of a sign`() {
+        #expect(user(["RULE:CN=(.*)/$1/L"], "CN=Kate") == "kate")
+        #expect(user(["RULE:CN=(.*)/$1/L"], "CN=\u{212A}ate") == nil)
+    }
+
     @Test func `a rule that is wrong is refused with the reason`() {
         for (rule, reason) in [
             ("CN=x", "begins with RULE:"), ("RULE:x", "of the form"), ("RULE:x/y", "of the form"),
