@@ -12,6 +12,8 @@ struct TransactionDeadlines {
     private var times = NameTable<NIODeadline>()
     /// The ids that were overdue at the last check, and have not had their turn yet.
     private var overdue: ArraySlice<String> = []
+    /// Whether a turn was asked for and has not come yet.
+    private var awaitsTurn = false
 
     subscript(id: String) -> NIODeadline? {
         get { times[id] }
@@ -28,8 +30,16 @@ struct TransactionDeadlines {
         return ids.count
     }
 
+    /// Whether a turn is needed; after a yes the answer is no until `takeOverdue` is called.
+    mutating func askForTurn() -> Bool {
+        guard !awaitsTurn, !overdue.isEmpty else { return false }
+        awaitsTurn = true
+        return true
+    }
+
     /// The next ids whose transactions are to be aborted.
     mutating func takeOverdue(at now: NIODeadline, listBytes: (String) -> Int) -> [String] {
+        awaitsTurn = false
         var ids: [String] = []
         var bytes = 0
         while ids.count < Self.timeoutsPerTick, bytes < Self.listBytesPerTick,

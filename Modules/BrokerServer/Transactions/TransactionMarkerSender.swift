@@ -4,9 +4,6 @@ import Model
 ///
 /// - Thread: the event loop of the coordinator.
 protocol TransactionMarkerSender: AnyObject {
-    /// Whether there are transactions that wait in ``takeTurn(_:)``.
-    var isBehind: Bool { get }
-
     /// Calls back when the markers of one more transaction may be made; usually at once.
     ///
     /// Each marker takes 700 bytes, and thousands of wide transactions can end together.

@@ -78,8 +78,6 @@ final class TransactionMarkers: TransactionMarkerSender {
         }
     }
 
-    var isBehind: Bool { !unsent.isEmpty }
-
     func takeTurn(_ send: @escaping () -> Void) {
         unsent.append(send)
         if !isSending { sendUnsent() }

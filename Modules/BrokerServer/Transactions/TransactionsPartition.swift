@@ -437,7 +437,7 @@ extension TransactionsPartition {
     /// - Parameter credit: how many ids the shard may still sort in this tick. Without any,
     ///   searches wait for a later one: those of all partitions fall due together after a start.
     func tick(credit: inout Int) {
-        guard case .active = phase else { return }
+        guard case .active(let term) = phase else { return }
         let now = surroundings.clock().uptime
         if parkedCount > 0 { endWaits(at: now) }
         for id in pendingMarkers.sortedKeys(where: { _, left in left.isEmpty }) { complete(id) }
@@ -445,7 +445,10 @@ extension TransactionsPartition {
             nextTimeoutCheck = now + settings.timeoutCheckInterval
             credit -= deadlines.check(at: now)
         }
-        abortOverdue(at: now)
+        // Time-outs wait in line with the markers, so that theirs do not pile up.
+        if deadlines.askForTurn() {
+            surroundings.markers.takeTurn { [weak self] in self?.abortOverdue(in: term) }
+        }
         if now >= nextExpirationCheck, credit > 0 {
             nextExpirationCheck = now + settings.expirationCheckInterval
             let count = store.count
@@ -467,9 +470,9 @@ extension TransactionsPartition {
         for job in ended { job.refuse(.concurrentTransactions) }
     }
 
-    private func abortOverdue(at now: NIODeadline) {
-        // Their markers would only wait, and those of other transactions behind them.
-        guard !surroundings.markers.isBehind else { return }
+    private func abortOverdue(in term: Term) {
+        guard phase == .active(term) else { return }
+        let now = surroundings.clock().uptime
         let ids = deadlines.takeOverdue(at: now) { store[$0]?.listBytes ?? 0 }
         for id in ids where isFree(id) {
             guard let metadata = store[id] else { continue }

@@ -39,6 +39,21 @@ import Testing
         #expect(driver.table.store.keys == ["x"] && credit < -40)
     }
 
+    @Test func `a time-out gets its turn although other transactions always wait`() throws {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        driver.markers.turns = []
+        _ = driver.begin(of: "late")
+        _ = driver.end(driver.begin())
+        driver.wait(milliseconds: 60_000)
+        driver.wait(milliseconds: 100)
+        let turns = try #require(driver.markers.turns)
+        #expect(openCount(driver) == 1 && turns.count == 2)
+        driver.markers.turns = [{}]
+        for send in turns { send() }
+        #expect(driver.table.store["late"]?.state == .prepareAbort)
+    }
+
     @Test func `time-outs wait while markers do, and a former term sends none`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)

@@ -129,10 +129,10 @@ import Testing
         var turns: [Int] = []
         markers.takeTurn { for _ in 0...TransactionMarkers.turnMax { stage.end() } }
         for number in 1...2 { markers.takeTurn { turns.append(number) } }
-        #expect(turns.isEmpty && markers.isBehind)
+        #expect(turns.isEmpty)
         stage.manual.loop.advanceTime(by: .milliseconds(1))
         markers.takeTurn { turns.append(3) }
-        #expect(turns == [1, 2, 3] && !markers.isBehind)
+        #expect(turns == [1, 2, 3])
     }
 
     @Test func `the coordinator hears at once that a marker has no topic`() throws {

@@ -72,8 +72,6 @@ final class FakeMarkers: TransactionMarkerSender {
     /// The transactions that wait until the test gives them their turn; nil if none has to wait.
     var turns: [() -> Void]?
 
-    var isBehind: Bool { turns?.isEmpty == false }
-
     func takeTurn(_ send: @escaping () -> Void) {
         guard turns != nil else { return send() }
         turns?.append(send)
