@@ -317,7 +317,7 @@ extension ClusterController {
                     settings: knownSettings(of: replica.id)
                 )
             },
-            troubles: troubles + reachTroubles + moveTroubles
+            troubles: troubles + addressTroubles + reachTroubles + moveTroubles
         )
     }
 }

@@ -25,6 +25,8 @@ struct MachineWatch {
     fileprivate var wasCutOff = false
     /// How often this leader has tried to hand over because of that.
     fileprivate var handOvers = 0
+    /// The controllers that were found at another address at the last look, and at the one before.
+    var moved: (last: [MovedController], before: [MovedController]) = ([], [])
 
     /// Within this time a broker that reaches no leader asks all controllers again.
     static let searchTime = Duration.seconds(10)
@@ -130,6 +132,10 @@ extension ClusterController {
             }
         }
         if leaderState?.epoch == asker.epoch { await handOverIfCutOff(to: successors) }
+        let moved = await findMovedControllers(asker)
+        if leaderState?.epoch == asker.epoch {
+            leaderState?.machines.moved = (moved, asker.machines.moved.last)
+        }
         let next = clock.now + Self.machinePause
         leaderState?.machines.nextLook = next
     }

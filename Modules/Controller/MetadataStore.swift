@@ -192,6 +192,11 @@ public final class MetadataStore: Sendable {
         }
     }
 
+    /// Whether the settings name a controller at this address.
+    func isConfigured(_ target: InterBrokerTarget) -> Bool {
+        state.withLock { $0.configured.contains(target) }
+    }
+
     /// Adds a controller that another member has named; it counts until it is removed.
     func learn(_ place: ControllerPlace) {
         state.withLock { state in
