@@ -103,7 +103,13 @@ final class TransactionMarkers: TransactionMarkerSender {
         completion: @escaping () -> Void
     ) {
         let delivery = Delivery(ending, isWanted, proveTerm, failed, completion)
-        delivery.group = broker.metadata.partition(ending.topic, ending.partition)?.group
+        // The transaction may have waited for its turn. A partition that is newer than all of its
+        // own may have come after this coordinator was last known to lead.
+        if let group = broker.metadata.partition(ending.topic, ending.partition)?.group,
+            ending.newestGroup == 0 || group <= ending.newestGroup
+        {
+            delivery.group = group
+        }
         attempt(delivery)
     }
 

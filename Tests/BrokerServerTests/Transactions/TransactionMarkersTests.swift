@@ -477,19 +477,21 @@ import Testing
         stage.hasMajority = false
         stage.end()
         stage.manual.settle()
-        let controller = try #require(stage.manual.broker.controllers as? TestController)
         let old = try #require(stage.manual.broker.metadata.topic(named: "far"))
-        controller.commit(.deleteTopic(old.topicID))
-        controller.place("far", on: [2])
+        stage.manual.controller.commit(.deleteTopic(old.topicID))
+        stage.manual.controller.place("far", on: [2])
         try stage.lead(by: 2, term: 1)
+        // This one has waited for its turn until now.
+        stage.end(producer: 8, newestGroup: try #require(old.partitions.first).group)
+        stage.manual.settle()
         try #require(stage.others.calls.first).answer([KafkaError.notLeaderOrFollower.rawValue])
         stage.pass(.seconds(10))
         #expect(stage.others.calls.count == 1)
         stage.hasMajority = true
         stage.pass(.seconds(10))
         #expect(Set(stage.others.calls.flatMap { $0.markers.map(\.group) }).count == 2)
-        stage.others.calls.last?.answer([0])
-        #expect(stage.told == [7])
+        stage.others.calls.last?.answer([0, 0])
+        #expect(stage.told.sorted() == [7, 8])
         stage.manual.close()
     }
 }
