@@ -71,6 +71,36 @@ struct CertificateStore {
             orMake: mayMake ? "Martlet peers' authority" : nil,
             now: now
         )
+        try noteForgotten()
+    }
+
+    /// Tells the authorities of the certificates here that they lack, as an old copy of them does.
+    ///
+    /// Else a revocation would succeed, and leave out the very one that is in use.
+    private func noteForgotten() throws {
+        var files: [(String, StoredAuthority)] = []
+        for name in SmallFiles.names(in: "\(folder)/machines") {
+            files.append(("\(folder(of: name))/server.crt", clients))
+            files.append(("\(folder(of: name))/peer.crt", peers))
+        }
+        for name in SmallFiles.names(in: "\(folder)/clients") {
+            files.append(("\(folder(ofClient: name))/client.crt", clients))
+        }
+        var count = 0
+        for (path, authority) in files {
+            guard let found = try? certificate(path), try authority.hasForgotten(found) else {
+                continue
+            }
+            try authority.note(found)
+            count += 1
+        }
+        guard count > 0 else { return }
+        let lacking = Words.count(count, "certificate")
+        Terminal.say(
+            "\(folder)/authorities may be an old copy: it has only now learnt of \(lacking). "
+                + "It may lack others, which it cannot revoke, and later revocations. If you have "
+                + "a newer copy, run this again with that."
+        )
     }
 
     // MARK: Machines

@@ -76,9 +76,24 @@ struct StoredAuthority {
         let made = try certificates(of: template.commonName) {
             try authority.certify(key, as: template)
         }
-        try SmallFiles.makeFolder("\(folder)/issued", mode: 0o700)
-        try SmallFiles.write(made.pem, to: "\(folder)/issued/\(made.serial).crt", mode: 0o644)
+        try note(made)
         return made
+    }
+
+    /// Whether it has signed a certificate of which it has no note.
+    func hasForgotten(_ certificate: Certificate) throws -> Bool {
+        guard try SmallFiles.read(notePath(of: certificate)) == nil else { return false }
+        return (try? certificate.isSigned(by: authority.certificate)) == true
+    }
+
+    /// Keeps a copy of a certificate, so that it can be revoked.
+    func note(_ certificate: Certificate) throws {
+        try SmallFiles.makeFolder("\(folder)/issued", mode: 0o700)
+        try SmallFiles.write(certificate.pem, to: notePath(of: certificate), mode: 0o644)
+    }
+
+    private func notePath(of certificate: Certificate) -> String {
+        "\(folder)/issued/\(certificate.serial).crt"
     }
 
     /// Everything that was signed and not revoked.

@@ -1,0 +1,40 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    @Suite("martlet cert, when somebody is to be shut out")
+    struct CertificateShutOutTests {
+        /// Runs lines of a shell, which all have to succeed, beside the store `s`.
+        ///
+        /// - Returns: what they have said on standard error.
+        private func errors(of lines: String) async throws -> String {
+            let folder = try Places.makeDirectory("cert")
+            defer { Places.remove(folder) }
+            let tool = try Places.product("martlet-cert")
+            let script = """
+                set -e; cert() { '\(tool)' "$@"; }
+                cert init --broker 1=b1 --client app --out s
+                mkdir e; echo 'broker_id: 1' > e/brokerd.yaml
+                echo 'controllers: ["1@127.0.0.1:9190"]' >> e/brokerd.yaml
+                \(lines)
+                """
+            let run = try await runCommand("sh", ["-c", script], in: folder)
+            #expect(run.isSuccess, "\(run.report)")
+            return run.errors
+        }
+
+        @Test(arguments: ["revoke app", "renew app --new-keys"])
+        func `an old copy of the authorities revokes the newest one, too`(words: String)
+            async throws
+        {
+            let lines = """
+                cp -a s/authorities old; cert renew app --out s
+                rm -r s/authorities; mv old s/authorities
+                cert \(words) --out s
+                test $(grep -c '# app' s/machines/b1/client-revoked) = 2
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("may be an old copy"), "\(said)")
+        }
+    }
+}
