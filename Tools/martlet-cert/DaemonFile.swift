@@ -44,6 +44,12 @@ struct DaemonFile {
             let names = outcome.kept.joined(separator: ", ")
             Terminal.put("\(path) has other values, which stay as they are: \(names)\n")
         }
+        for key in outcome.kept where key.hasSuffix(".revoked") {
+            Terminal.say(
+                "\(key) in \(path) names another file than the list that was installed. "
+                    + "Only what stands in that file is refused."
+            )
+        }
         guard !outcome.changed.isEmpty else { return false }
         if let problem = try problem(with: new.text) {
             Terminal.put("\n\(path) needs:\n\(wanted.text)\n")

@@ -85,6 +85,9 @@ struct Renew: ToolCommand {
         }
         try store.spread()
         guard count > 0 else { return Terminal.put("nothing is due\n") }
+        if newKeys, machines.contains(where: { name.isEmpty || name.contains($0.name) }) {
+            Terminal.say(Revoke.peerCaveat)
+        }
         // A machine without the new lists would go on believing the former keys.
         let what =
             newKeys

@@ -18,6 +18,11 @@ struct Revoke: ToolCommand {
 
     @OptionGroup var options: StoreOptions
 
+    /// For who revokes the certificate of a machine.
+    static let peerCaveat =
+        "This shuts a machine out only if all daemons have peer_tls.mode: on. With optional, it "
+        + "goes on without TLS."
+
     func perform() async throws {
         let store = try CertificateStore(options)
         try await Interruption.finishFirst { try revoke(in: store) }
@@ -40,6 +45,9 @@ struct Revoke: ToolCommand {
         // Also if nothing is new: an earlier run may have ended before this.
         try store.spread()
         try warnOfOthers(revoked)
+        if revoked.contains(where: { $0.0.folder == store.peers.folder }) {
+            Terminal.say(Self.peerCaveat)
+        }
         if unknown.count < name.count {
             Terminal.put(
                 """

@@ -36,5 +36,21 @@ extension ClusterTests {
             let said = try await errors(of: lines)
             #expect(said.contains("may be an old copy"), "\(said)")
         }
+
+        @Test(arguments: ["revoke b1", "renew b1 --new-keys", "revoke app", "renew b1"])
+        func `who revokes a machine hears of the mode optional`(words: String) async throws {
+            let said = try await errors(of: "cert \(words) --out s")
+            let isRevoked = words == "revoke b1" || words.hasSuffix("--new-keys")
+            #expect(said.contains("peer_tls.mode: on") == isRevoked, "\(said)")
+        }
+
+        @Test func `install says that the settings name another list`() async throws {
+            let lines = """
+                echo 'tls:' >> e/brokerd.yaml; echo '  revoked: /own' >> e/brokerd.yaml
+                cert install s/machines/b1 --etc e
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("names another file"), "\(said)")
+        }
     }
 }
