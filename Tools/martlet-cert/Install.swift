@@ -12,7 +12,8 @@ struct Install: ToolCommand {
         discussion: """
             Run it as root on the machine, with the folder that `martlet cert init` has made for \
             it. The files go to /etc/martlet/tls, where only root and the daemons can read them. A \
-            daemon's settings get the keys that they lack; what was chosen there stays as it is.
+            daemon's settings get the keys that they lack; what was chosen there stays as it is. \
+            Only the first run makes admin a super user.
 
             The settings must be called brokerd.yaml and controllerd.yaml, or brokerd-N.yaml and \
             controllerd-N.yaml with the daemon's number. If there are none, it prints what they \

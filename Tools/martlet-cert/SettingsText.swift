@@ -52,7 +52,12 @@ struct SettingsText {
     ///   empty.
     mutating func add(_ wanted: SettingsText, filesAt prefix: String) -> Outcome {
         var outcome = Outcome()
+        let wasInstalled = lines.contains { line in
+            Self.name(line) == "revoked" && Self.value(line).hasSuffix("client-revoked")
+        }
         for key in wanted.lines.compactMap(Self.key) {
+            // Who has taken the administrator out since the first run has meant it.
+            if wasInstalled, key == "super_users" { continue }
             guard let source = wanted.place(of: key) else { continue }
             let block = Array(wanted.lines[source])
             guard let place = place(of: key) else {

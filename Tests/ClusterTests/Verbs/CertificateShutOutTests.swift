@@ -52,5 +52,16 @@ extension ClusterTests {
             let said = try await errors(of: lines)
             #expect(said.contains("names another file"), "\(said)")
         }
+
+        @Test(arguments: ["super_users: []", ""])
+        func `a later install makes nobody a super user again`(line: String) async throws {
+            let lines = """
+                cert install s/machines/b1 --etc e; grep User:admin e/brokerd.yaml
+                sed -i 's/^super_users:.*/\(line)/' e/brokerd.yaml
+                cert install s/machines/b1 --etc e
+                if grep User:admin e/brokerd.yaml; then exit 1; fi
+                """
+            _ = try await errors(of: lines)
+        }
     }
 }
