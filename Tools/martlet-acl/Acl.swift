@@ -47,6 +47,7 @@ struct Allow: ToolCommand {
     func validate() throws {
         try user.checkIsNoPattern()
         try rights.checkGiven()
+        try rights.checkTopics()
     }
 
     func perform() async throws { try await rights.add(.allow, user, cluster) }
@@ -59,7 +60,9 @@ struct Deny: ToolCommand {
         usage: "martlet acl deny <user> [--read <topic> ...] [--group <group> ...] ...",
         discussion: """
             What no rule allows is forbidden anyway: this is for exceptions, such as one topic of \
-            many.
+            many. It holds only at brokers with authorization: on, and not for their super_users. \
+            A rule on the cluster forbids nothing with topics or groups: name them, too, as in \
+            --operation all --on cluster '*' 'group:*' 'transactional-id:*'.
 
             """ + notation
     )
@@ -74,6 +77,7 @@ struct Deny: ToolCommand {
     func validate() throws {
         try user.checkIsNoPattern()
         try rights.checkGiven()
+        try rights.checkTopics()
     }
 
     func perform() async throws { try await rights.add(.deny, user, cluster) }

@@ -74,6 +74,19 @@ struct RightsOptions: ParsableArguments {
         }
     }
 
+    /// Refuses a name that no topic can have: a new rule for it would hold for none.
+    func checkTopics() throws {
+        for place in on where place.resource.kind == .topic {
+            let name = place.resource.name
+            guard name != AccessRule.wildcard, TopicName(name) == nil else { continue }
+            // No topic is called "." or "..", but some begin so.
+            if place.pattern == .prefixed, TopicName(name + "a") != nil { continue }
+            throw ValidationError(
+                "'\(place.text)' is no topic: put blanks between names, and '*' only at the end"
+            )
+        }
+    }
+
     /// A rule for each right.
     func rules(_ permission: AccessRule.Permission, _ principal: String) -> [AccessRule] {
         var wanted: [(AccessOperation, ResourceArgument)] = []
