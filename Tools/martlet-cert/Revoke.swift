@@ -62,7 +62,8 @@ struct Revoke: ToolCommand {
             throw ToolFailure(
                 .refused,
                 "\(names) no certificate here, or only revoked ones",
-                advice: "Check the spelling: a mistyped name or number shuts nobody out."
+                advice: "Check the spelling: a mistyped name or number shuts nobody out. If an "
+                    + "earlier run has failed half-way, the lists are written now: install them."
             )
         }
     }
