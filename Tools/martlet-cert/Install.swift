@@ -144,8 +144,8 @@ struct Install: ToolCommand {
     ) throws -> (name: String, text: String) {
         var more = try authorities(in: tls, missingFrom: file).map(\.pem)
         if file.name.hasSuffix("-revoked"), let old = try SmallFiles.read("\(tls)/\(file.name)") {
-            let known = Set(file.text.split(whereSeparator: \.isNewline))
-            for line in old.split(whereSeparator: \.isNewline) where !known.contains(line) {
+            let known = Set(RevokedList.lines(of: file.text))
+            for line in RevokedList.lines(of: old) where !known.contains(line) {
                 more.append("\(line)\n")
             }
         }

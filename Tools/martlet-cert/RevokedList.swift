@@ -4,7 +4,13 @@ import TLS
 enum RevokedList {
     /// The serial numbers in a list, as ``serial(_:)`` spells them.
     static func serials(in text: String) -> Set<String> {
-        Set(text.split(whereSeparator: \.isNewline).map { serial($0) }.filter { !$0.isEmpty })
+        Set(lines(of: text).map { serial($0) }.filter { !$0.isEmpty })
+    }
+
+    /// The lines as the daemons see them: the other line ends of Unicode end no comment.
+    static func lines(of text: String) -> [Substring] {
+        let ends: [Character] = ["\n", "\r", "\r\n"]
+        return text.split(whereSeparator: { ends.contains($0) })
     }
 
     /// The serial number that a text begins with, as the daemons spell it; empty if there is none.

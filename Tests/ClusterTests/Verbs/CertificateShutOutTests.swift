@@ -44,6 +44,15 @@ extension ClusterTests {
             #expect(said.contains("peer_tls.mode: on") == isRevoked, "\(said)")
         }
 
+        @Test func `a number in the name of a client does not count as revoked`() async throws {
+            let lines = """
+                cert revoke app --out s; serial=$(tail -1 s/machines/b1/client-revoked)
+                printf '0a  # x\\342\\200\\250%s\\n' "$serial" > s/authorities/clients/revoked
+                cert revoke app --out s
+                """
+            _ = try await errors(of: lines)
+        }
+
         @Test func `install says that the settings name another list`() async throws {
             let lines = """
                 echo 'tls:' >> e/brokerd.yaml; echo '  revoked: /own' >> e/brokerd.yaml
