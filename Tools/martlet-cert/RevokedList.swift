@@ -13,6 +13,11 @@ enum RevokedList {
         return text.split(whereSeparator: { ends.contains($0) })
     }
 
+    /// The first line for which the daemons would refuse the whole list; nil if there is none.
+    static func wrongLine(in text: String) -> Substring? {
+        lines(of: text).first(where: { !SerialNumber.read($0.utf8).isValid })
+    }
+
     /// The serial number that a text begins with, as the daemons spell it; empty if there is none.
     static func serial(_ text: some StringProtocol) -> String {
         SerialNumber.read(text.utf8).serial ?? ""

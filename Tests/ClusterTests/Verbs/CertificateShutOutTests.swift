@@ -53,6 +53,16 @@ extension ClusterTests {
             _ = try await errors(of: lines)
         }
 
+        @Test func `install refuses a list that the daemons would refuse`() async throws {
+            let lines = """
+                echo '4141 20270105' >> s/authorities/clients/revoked; cert revoke app --out s
+                if cert install s/machines/b1 --etc e; then exit 1; fi
+                test ! -e e/tls
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("is no serial number"), "\(said)")
+        }
+
         @Test func `install says that the settings name another list`() async throws {
             let lines = """
                 echo 'tls:' >> e/brokerd.yaml; echo '  revoked: /own' >> e/brokerd.yaml
