@@ -50,6 +50,12 @@ struct DaemonFile {
                     + "Only what stands in that file is refused."
             )
         }
+        for key in outcome.kept where key == "tls" || key == "peer_tls" {
+            Terminal.say(
+                "This tool cannot look into \(key) in \(path). The list that was installed counts "
+                    + "only if \(key).revoked names it."
+            )
+        }
         guard !outcome.changed.isEmpty else { return false }
         if let problem = try problem(with: new.text) {
             Terminal.put("\n\(path) needs:\n\(wanted.text)\n")

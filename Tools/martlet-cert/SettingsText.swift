@@ -52,9 +52,7 @@ struct SettingsText {
     ///   empty.
     mutating func add(_ wanted: SettingsText, filesAt prefix: String) -> Outcome {
         var outcome = Outcome()
-        let wasInstalled = lines.contains { line in
-            Self.name(line) == "revoked" && Self.value(line).hasSuffix("client-revoked")
-        }
+        let wasInstalled = hasTracesOfInstall
         for key in wanted.lines.compactMap(Self.key) {
             // Who has taken the administrator out since the first run has meant it.
             if wasInstalled, key == "super_users" { continue }
@@ -78,6 +76,14 @@ struct SettingsText {
             }
         }
         return outcome
+    }
+
+    /// Whether an earlier run has written here, even if the clients' list is another by now.
+    private var hasTracesOfInstall: Bool {
+        let lists: [String] = lines.filter { Self.name($0) == "revoked" }.map { Self.value($0) }
+        if lists.contains(where: { $0.hasSuffix("client-revoked") }) { return true }
+        let hasListener = lines.contains(where: { Self.name($0) == "certificates" })
+        return hasListener && lists.contains(where: { $0.hasSuffix("peer-revoked") })
     }
 
     private static let head = "# Certificates, see martlet-security(7)."
@@ -149,7 +155,8 @@ struct SettingsText {
         if value.hasPrefix("#") { return "" }
         if let comment = value.firstRange(of: " #") { value = value[..<comment.lowerBound] }
         while value.last == " " { value.removeLast() }
-        guard value.count > 1, value.first == "\"", value.last == "\"" else { return String(value) }
+        let isQuoted = value.first == "\"" || value.first == "'"
+        guard value.count > 1, isQuoted, value.last == value.first else { return String(value) }
         return String(value.dropFirst().dropLast())
     }
 

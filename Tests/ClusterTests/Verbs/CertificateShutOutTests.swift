@@ -63,6 +63,27 @@ extension ClusterTests {
             #expect(said.contains("is no serial number"), "\(said)")
         }
 
+        @Test(arguments: ["s/client-revoked/own/", "s/revoked: \\(.*\\)/revoked: '\\1'/"])
+        func `admin stays out if the list is written otherwise`(edit: String) async throws {
+            let lines = """
+                cert install s/machines/b1 --etc e
+                sed -i -e '/^super_users:/d' -e "\(edit)" e/brokerd.yaml
+                cert install s/machines/b1 --etc e
+                if grep User:admin e/brokerd.yaml; then exit 1; fi
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("names another file") == edit.contains("own"), "\(said)")
+        }
+
+        @Test func `install says that it cannot look into a group on one line`() async throws {
+            let lines = """
+                echo 'tls: {certificate: /c, key: /k, client_ca: /a}' >> e/brokerd.yaml
+                cert install s/machines/b1 --etc e
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("only if tls.revoked names it"), "\(said)")
+        }
+
         @Test func `install says that the settings name another list`() async throws {
             let lines = """
                 echo 'tls:' >> e/brokerd.yaml; echo '  revoked: /own' >> e/brokerd.yaml
