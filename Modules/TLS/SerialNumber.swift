@@ -18,7 +18,9 @@ public enum SerialNumber {
         let labels: [Substring] = ["serial", "=", "serial=", "0x"]
         let words: [Substring] = written.split(whereSeparator: \.isWhitespace)
         let groups = words.filter { !labels.contains($0) }
-        let isOne = groups.count <= 1 || groups.allSatisfy { $0.count == 2 }
+        // A number has at most 20 bytes and one for its sign: more pairs are two numbers.
+        let isPairs = groups.count <= 21 && groups.allSatisfy { $0.count == 2 }
+        let isOne = groups.count <= 1 || isPairs
         var text: String = written.filter { !$0.isWhitespace && $0 != ":" }
         for prefix in ["serial=", "0x"] where text.hasPrefix(prefix) {
             text.removeFirst(prefix.count)

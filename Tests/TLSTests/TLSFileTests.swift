@@ -161,7 +161,9 @@ import Testing
     }
 
     @Test func `no serial number is lost in what stands beside it`() throws {
-        for line in ["4141 5252", "4141 ada", "4141\t20270105"] {
+        let pairs = String(repeating: "41 ", count: 16)
+        #expect(SerialNumber.read(pairs.utf8).isValid)
+        for line in ["4141 5252", "4141 ada", "4141\t20270105", pairs + pairs] {
             #expect(!SerialNumber.read(line.utf8).isValid, "\(line)")
         }
         try folder.write("list", "0A 1b 2C\nserial = 00FF\n4141 # one\r5252 # another\r")
