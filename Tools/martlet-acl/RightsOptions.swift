@@ -76,9 +76,12 @@ struct RightsOptions: ParsableArguments {
 
     /// Refuses a name that no topic can have: a new rule for it would hold for none.
     func checkTopics() throws {
-        for place in on where place.resource.kind == .topic {
+        let named: [ResourceArgument] = [read, write, create].joined().map { $0.value }
+        for place in on + named where place.resource.kind == .topic {
             let name = place.resource.name
-            guard name != AccessRule.wildcard, TopicName(name) == nil else { continue }
+            // '**' would stand for names that begin with a star.
+            let isAll = name == AccessRule.wildcard && place.pattern == .literal
+            guard !isAll, TopicName(name) == nil else { continue }
             // No topic is called "." or "..", but some begin so.
             if place.pattern == .prefixed, TopicName(name + "a") != nil { continue }
             throw ValidationError(

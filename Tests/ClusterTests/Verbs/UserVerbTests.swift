@@ -256,7 +256,7 @@ extension ClusterTests {
                 #expect(denied.output == "everybody may not read events-2\n", "\(denied.report)")
                 let many = try await Self.run(cluster, "acl", "deny", "a*", "--read", "orders")
                 #expect(many.exit == .status(64), "\(many.report)")
-                for name in ["a,b", "'*-secret'"] {
+                for name in ["a,b", "'*-secret'", "'**'"] {
                     let words = "deny app --operation read --on \(name)"
                     let wrong = try await cluster.attempt("acl", words)
                     #expect(wrong.exit == .status(64), "\(wrong.report)")
