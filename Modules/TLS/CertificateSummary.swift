@@ -6,7 +6,8 @@ public struct CertificateSummary: Hashable, Sendable {
     public var subject: String
     /// The common name in it: `alice`; nil if it has none.
     public var commonName: String?
-    /// Whether all parts of the subject that have a short name, such as OU, are text.
+    /// Whether patterns can judge the subject: all its parts that have a short name, such as OU,
+    /// are text, and no two common names are joined.
     public var isSubjectReadable: Bool
     /// Who vouches for it, written like the subject.
     public var issuer: String

@@ -5,7 +5,8 @@ struct DistinguishedName: Equatable {
     let text: String
     /// The most special common name; nil if there is none, if it is no text, or if two are joined.
     let commonName: String?
-    /// Whether all parts that have a short name are text, so that patterns can find them.
+    /// Whether patterns can judge it: all parts that have a short name are text, and no two common
+    /// names are joined.
     let isReadable: Bool
 
     /// The parts that have a short name; all others are written as their number, as Java does.
@@ -37,6 +38,7 @@ struct DistinguishedName: Equatable {
                 if Self.keywords[number] == "CN" {
                     // Of `CN=bob+CN=admin` neither is the more special one.
                     commonName = hasCommonName ? nil : text
+                    if hasCommonName { isReadable = false }
                     hasCommonName = true
                 }
                 if let keyword = Self.keywords[number], let text {

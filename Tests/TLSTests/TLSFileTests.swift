@@ -218,7 +218,7 @@ import Testing
         #expect(joined?.commonName == "alice")
         let two = name([attribute(commonName, "bob"), attribute(commonName, "admin")])
         #expect(two?.text == "CN=bob+CN=admin")
-        #expect(two?.commonName == nil)
+        #expect(two?.commonName == nil && two?.isReadable == false)
         #expect(name()?.text == "")
         #expect(name()?.commonName == nil)
     }
