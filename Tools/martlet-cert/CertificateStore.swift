@@ -155,6 +155,7 @@ struct CertificateStore {
     /// Gives every machine and client what follows from all others: who is revoked, and addresses.
     func spread() throws {
         let machines = try machines()
+        try warnOfLostRevocations(machines)
         for machine in machines {
             let folder = folder(of: machine.name)
             for (authority, name) in [(clients, "client"), (peers, "peer")] {
@@ -175,6 +176,33 @@ struct CertificateStore {
             guard !addresses.isEmpty else { continue }
             let settings = Self.clientSettings(SmallFiles.whole(folder), addresses)
             try SmallFiles.write(settings, to: "\(folder)/client.yaml", mode: 0o644)
+        }
+    }
+
+    /// Names the lists that will lack a revocation once the authorities' own are spread.
+    private func warnOfLostRevocations(_ machines: [Machine]) throws {
+        for name in SmallFiles.names(in: "\(folder)/machines")
+        where !machines.contains(where: { $0.name == name }) {
+            guard try SmallFiles.read("\(folder(of: name))/peer-revoked") != nil else { continue }
+            Terminal.say("\(folder(of: name)) lacks peer.crt, so its lists get no new revocations.")
+        }
+        for (authority, name) in [(clients, "client"), (peers, "peer")] {
+            var lost: Set<String> = []
+            for machine in machines {
+                let start = "\(folder(of: machine.name))/\(name)"
+                // The list of a former authority means nothing to a new one.
+                guard try SmallFiles.read("\(start)-ca.crt") == authority.authority.certificate.pem
+                else { continue }
+                let list = try SmallFiles.read("\(start)-revoked") ?? ""
+                lost.formUnion(RevokedList.serials(in: list))
+            }
+            lost.subtract(RevokedList.serials(in: try authority.revoked))
+            guard !lost.isEmpty else { continue }
+            Terminal.say(
+                "\(authority.folder)/revoked may be an old copy. It lacks numbers that the "
+                    + "machines' lists had until now: \(lost.sorted().joined(separator: ", ")). "
+                    + "To keep these refused, add a line for each to it, and run this again."
+            )
         }
     }
 

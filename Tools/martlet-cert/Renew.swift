@@ -68,7 +68,15 @@ struct Renew: ToolCommand {
             count += 1
             // At once: if a later one fails, this one is not due in the next run.
             guard newKeys else { return }
-            for (authority, certificates) in former { try authority.revoke(certificates) }
+            do {
+                for (authority, certificates) in former { try authority.revoke(certificates) }
+            } catch let failure as ToolFailure {
+                let advice = """
+                    The former keys of '\(candidate)' are still valid. Renew it once more with \
+                    --new-keys, by its name and without --within.
+                    """
+                throw ToolFailure(failure.status, failure.message, advice: advice)
+            }
         }
         for machine in machines {
             try renewIfDue(machine.name) {

@@ -103,5 +103,17 @@ extension ClusterTests {
                 """
             _ = try await errors(of: lines)
         }
+
+        @Test func `lists that lose or miss a revocation are named`() async throws {
+            let lines = """
+                cert init --broker 2=b2 --client other --out s
+                cp -a s/authorities old; cert revoke app --out s
+                rm -r s/authorities s/machines/b2/peer.crt; mv old s/authorities
+                cert revoke other --out s
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("lacks numbers that the machines' lists had"), "\(said)")
+            #expect(said.contains("b2 lacks peer.crt"), "\(said)")
+        }
     }
 }
