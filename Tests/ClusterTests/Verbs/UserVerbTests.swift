@@ -254,13 +254,6 @@ extension ClusterTests {
                 )
                 let denied = try await Self.run(cluster, "acl", "deny", "*", "--read", "events-2")
                 #expect(denied.output == "everybody may not read events-2\n", "\(denied.report)")
-                let many = try await Self.run(cluster, "acl", "deny", "a*", "--read", "orders")
-                #expect(many.exit == .status(64), "\(many.report)")
-                for name in ["a,b", "'*-secret'", "'**'"] {
-                    let words = "deny app --operation read --on \(name)"
-                    let wrong = try await cluster.attempt("acl", words)
-                    #expect(wrong.exit == .status(64), "\(wrong.report)")
-                }
                 let questions = [
                     ("write orders", "yes: app may write orders"),
                     ("describe orders", "yes: app may write orders"),
@@ -300,6 +293,18 @@ extension ClusterTests {
                 #expect(removed.output.split(separator: "\n").count == 3, "\(removed.report)")
                 let again = try await Self.run(cluster, "acl", "remove", "app", "--all")
                 #expect(again.exit == .status(1), "\(again.report)")
+            }
+        }
+
+        @Test func `a denial that would hold for nothing is refused`() async throws {
+            try await TestCluster.run("acl-nothing", Self.oneBroker) { cluster in
+                let many = try await Self.run(cluster, "acl", "deny", "a*", "--read", "orders")
+                #expect(many.exit == .status(64), "\(many.report)")
+                for name in ["a,b", "'*-secret'", "'**'"] {
+                    let words = "deny app --operation read --on \(name)"
+                    let wrong = try await cluster.attempt("acl", words)
+                    #expect(wrong.exit == .status(64), "\(wrong.report)")
+                }
             }
         }
 
