@@ -13,7 +13,7 @@ public enum StorageLogLines {
         )
     }
 
-    /// The directory of a deleted group stays, since the daemon may not remove all of it.
+    /// The directory of a deleted group stays, since the daemon cannot remove all of it.
     public static func notRemoved(_ path: String, _ logger: Logger) {
         logger.warning(
             """

@@ -60,7 +60,7 @@ public struct RaftLogOptions: Sendable {
     /// Called on the writer's thread when syncs took a second or more: the longest, and how many
     /// there were since the last call; once in ten seconds at most.
     public var onSlowSync: @Sendable (Duration, Int) -> Void = { _, _ in }
-    /// Called on any thread with a deleted group's directory that this user may not remove.
+    /// Called on any thread with a deleted group's directory that cannot be removed wholly.
     public var onForbiddenRemoval: @Sendable (String) -> Void = { _ in }
     /// What is counted where; default in the process's own registry.
     public var metrics = RaftLogMetrics()

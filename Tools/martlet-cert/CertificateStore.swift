@@ -201,7 +201,8 @@ struct CertificateStore {
             Terminal.say(
                 "\(authority.folder)/revoked may be an old copy. It lacks numbers that the "
                     + "machines' lists had until now: \(lost.sorted().joined(separator: ", ")). "
-                    + "To keep these refused, add a line for each to it, and run this again."
+                    + "To keep these refused, add a line for each to it, and run this again. Also "
+                    + "revoke their owners by name, since these may have got new certificates."
             )
         }
     }

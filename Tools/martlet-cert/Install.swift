@@ -190,8 +190,8 @@ struct Install: ToolCommand {
             throw ToolFailure(
                 .refused,
                 "nothing was changed: '\(line)' in \(folder)/\(name) is no serial number",
-                advice: "Write one number on each line, and # before all else. Do that also in "
-                    + "the file 'revoked' of the authority, from which this one is copied."
+                advice: "Write one number on each line; a remark after it must begin with #. Do "
+                    + "that also in the authority's file 'revoked', from which this one is copied."
             )
         }
     }

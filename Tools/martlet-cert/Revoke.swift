@@ -20,8 +20,8 @@ struct Revoke: ToolCommand {
 
     /// For who revokes the certificate of a machine.
     static let peerCaveat =
-        "This shuts a machine out only if all daemons have peer_tls.mode: on. With optional, it "
-        + "goes on without TLS."
+        "Who has a machine's revoked key is shut out only if all daemons have peer_tls.mode: on. "
+        + "With optional, a daemon goes on without TLS."
 
     func perform() async throws {
         let store = try CertificateStore(options)
