@@ -39,13 +39,19 @@ import Testing
         #expect(driver.table.store.keys == ["x"] && credit < -40)
     }
 
-    @Test func `a time-out gets its turn although other transactions always wait`() throws {
+    /// The transaction "late" is overdue, and the markers of another one wait for their turn.
+    private func overdueBehindMarkers() -> TransactionsPartitionDriver {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
         driver.markers.turns = []
         _ = driver.begin(of: "late")
         _ = driver.end(driver.begin())
         driver.wait(milliseconds: 60_000)
+        return driver
+    }
+
+    @Test func `a time-out gets its turn although other transactions always wait`() throws {
+        let driver = overdueBehindMarkers()
         driver.wait(milliseconds: 100)
         let turns = try #require(driver.markers.turns)
         #expect(openCount(driver) == 1 && turns.count == 2)
@@ -55,12 +61,7 @@ import Testing
     }
 
     @Test func `time-outs wait while markers do, and a former term sends none`() {
-        let driver = TransactionsPartitionDriver()
-        driver.log.lead(term: 1)
-        driver.markers.turns = []
-        _ = driver.begin(of: "late")
-        _ = driver.end(driver.begin())
-        driver.wait(milliseconds: 60_000)
+        let driver = overdueBehindMarkers()
         #expect(openCount(driver) == 1 && driver.markers.sent.isEmpty)
         driver.log.lead(term: 2)
         let turns = driver.markers.turns ?? []
