@@ -443,7 +443,7 @@ extension TransactionsPartition {
         for id in pendingMarkers.sortedKeys(where: { _, left in left.isEmpty }) { complete(id) }
         if now >= nextTimeoutCheck, credit > 0 {
             nextTimeoutCheck = now + settings.timeoutCheckInterval
-            credit -= deadlines.check(at: now)
+            credit -= deadlines.check(at: now) { store[$0]?.isWide == true }
         }
         // Time-outs wait in line with the markers, so that theirs do not pile up.
         if deadlines.askForTurn() {

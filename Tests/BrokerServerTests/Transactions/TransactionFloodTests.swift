@@ -22,6 +22,21 @@ import Testing
         #expect(openCount(driver) == 0)
     }
 
+    @Test func `a narrow transaction does not wait for wide ones that timed out before`() {
+        let driver = TransactionsPartitionDriver()
+        driver.log.lead(term: 1)
+        let numbers = Set(Int32(0)..<2_000)
+        for id in ["a", "b", "c", "d"] {
+            _ = driver.perform(.add(driver.begin(of: id), ["t": numbers], clientVersion: 2), of: id)
+        }
+        driver.wait(milliseconds: 30_000)
+        _ = driver.begin(of: "narrow")
+        driver.wait(milliseconds: 30_000)
+        #expect(openCount(driver) == 4)
+        driver.wait(milliseconds: 30_000)
+        #expect(driver.table.store["narrow"]?.state == .prepareAbort && openCount(driver) == 2)
+    }
+
     @Test func `searches wait for a tick that has credit, and use it up`() {
         let driver = TransactionsPartitionDriver()
         driver.log.lead(term: 1)
