@@ -15,8 +15,15 @@ final class LetterTurns {
     static let ticksMax = 20
     /// With so many bytes on their way to one broker, no further letters are made for it.
     static let sentBytesMax = 16 << 20
+    /// The pause after letters could not be written, in ticks: one second.
+    static let pauseTicks = 10
+    /// The most pauses that end in one tick: each of 200 groups may pause in every partition.
+    static let resumedPerTick = 1_000
 
     private var waiting: Deque<Work> = []
+    /// What pauses, with the tick from which it may go on; the oldest first.
+    private var paused: Deque<(end: Int, work: Work)> = []
+    private var ticks = 0
     /// How many ticks each turn has lasted, by its number.
     private var running: [Int: Int] = [:]
     /// The bytes of letters that each broker has not answered yet.
@@ -30,6 +37,11 @@ final class LetterTurns {
     func add(_ work: @escaping Work) {
         waiting.append(work)
         start()
+    }
+
+    /// Does some work after a pause.
+    func addAfterPause(_ work: @escaping Work) {
+        paused.append((ticks + Self.pauseTicks, work))
     }
 
     /// Whether more letters may be made for a broker.
@@ -52,9 +64,14 @@ final class LetterTurns {
         }
     }
 
-    /// Ends the turns that take too long; called ten times a second.
+    /// Ends pauses, and the turns that take too long; called ten times a second.
     func tick() {
-        guard !running.isEmpty else { return }
+        ticks += 1
+        for _ in 0..<Self.resumedPerTick {
+            guard let next = paused.first, next.end <= ticks else { break }
+            waiting.append(paused.removeFirst().work)
+        }
+        guard !running.isEmpty || !waiting.isEmpty else { return }
         running = running.mapValues { $0 + 1 }.filter { $0.value < Self.ticksMax }
         start()
     }

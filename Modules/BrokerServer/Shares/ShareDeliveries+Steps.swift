@@ -275,11 +275,11 @@ extension ShareDeliveries {
     }
 
     /// The uptime from which a lock has to be ended or a dead letter written; the largest if never.
-    var nextWork: Int64 {
+    func nextWork(isWritingLetters: Bool) -> Int64 {
         var time = Int64.max
         for run in runs {
             switch run.state {
-            case .dead: return .min
+            case .dead: if !isWritingLetters { return .min }
             case .locked(let lock): time = min(time, lock.end)
             case .waiting, .done: break
             }

@@ -152,16 +152,19 @@ extension ShareFailure {
 extension ShareLeader {
     /// So many offsets are read at a time.
     private static let lettersMax: Int64 = 1_000
-    /// The pause after letters could not be written; milliseconds.
-    private static let letterPause: Int64 = 1_000
 
     /// Writes the next dead letters of a group, unless some are being written.
     func writeDeadLetters(of group: String) {
-        guard let partition, nextLetters[group] ?? .min <= service.now.uptime else { return }
-        nextLetters[group] = nil
+        guard let partition, !writingLetters.contains(group) else { return }
         guard partition.shares.groups[group]?.runs.contains(where: \.isDead) == true else { return }
-        nextLetters[group] = .max
+        writingLetters.insert(group)
         service.letterTurns.add(turn(of: group))
+    }
+
+    /// Leaves it to the next tick to look for further letters.
+    private func endLetters(of group: String) {
+        writingLetters.remove(group)
+        restsUntil[group] = nil
     }
 
     private func turn(of group: String) -> LetterTurns.Work {
@@ -173,10 +176,12 @@ extension ShareLeader {
     /// Uses a group's turn; false if no letters are made in it, and `whenMade` is not called.
     private func beginLetters(of group: String, whenMade: @escaping () -> Void) -> Bool {
         // Only what is committed: another leader might still deliver the rest.
-        guard let partition, let committed = partition.shares.groups[group],
+        // Without the settings, the letters would be dropped as if no topic were named for them.
+        guard let partition, partition.knowsSettings,
+            let committed = partition.shares.groups[group],
             let first = committed.runs.first(where: \.isDead)?.first
         else {
-            nextLetters[group] = nil
+            endLetters(of: group)
             return false
         }
         let runs = committed.runs(from: first, through: first + Self.lettersMax - 1).filter(
@@ -272,13 +277,13 @@ extension ShareLeader {
         )
         take(step, of: group) { [self] error in
             guard error == .none else { return postpone(group, "\(error)") }
-            nextLetters[group] = nil
+            endLetters(of: group)
             if !dead.isEmpty { writeDeadLetters(of: group) }
         }
     }
 
     private func postpone(_ group: String, _ reason: String) {
-        nextLetters[group] = service.now.uptime + Self.letterPause
+        service.letterTurns.addAfterPause(turn(of: group))
         if let partition, partition.acceptsBatches {
             service.tellOfDeadLetters(of: group, in: partition, reason)
         }

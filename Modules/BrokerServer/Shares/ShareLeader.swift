@@ -23,8 +23,8 @@ final class ShareLeader {
     var preferringNew: Set<String> = []
     /// Where the log ended at the first fetch of groups whose coordinators have not answered.
     var firstEnds: [String: Int64] = [:]
-    /// The uptime before which a group writes no dead letters; the largest one while it does.
-    var nextLetters: [String: Int64] = [:]
+    /// The groups whose dead letters are being written, or wait in ``LetterTurns``.
+    var writingLetters: Set<String> = []
     /// The uptime before which `tick` has nothing to do for a group, unless its runs change.
     ///
     /// Each of 200 groups may leave 20,000 runs behind, in every partition.
@@ -95,13 +95,15 @@ final class ShareLeader {
             guard cost < credit else { return cost }
             guard restsUntil[group] ?? .min <= now.uptime else { continue }
             let step = table.groups[group]?.expire(rules(of: group), now)
-            // Also without a note: a group whose dead letters wait never rests.
+            // Also without a note: the log may have no room for it.
             cost += 10
             if let step, !step.changes.isEmpty, take(step, of: group, completion: { _ in }) {
                 cost += step.changes.count
             }
             writeDeadLetters(of: group)
-            restsUntil[group] = nextLetters[group] == nil ? table.groups[group]?.nextWork : nil
+            restsUntil[group] = table.groups[group]?.nextWork(
+                isWritingLetters: writingLetters.contains(group)
+            )
         }
         var earliest = Int64.max
         for group in groups { earliest = min(earliest, restsUntil[group] ?? Int64.min) }

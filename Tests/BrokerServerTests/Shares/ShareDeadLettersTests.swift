@@ -30,6 +30,23 @@ import Testing
         #expect(quick == 20_000)
     }
 
+    @Test func `letters are tried again after a pause, and only so many in each tick`() {
+        let turns = LetterTurns()
+        var tried: [Int] = []
+        for number in 0...LetterTurns.resumedPerTick {
+            turns.addAfterPause { done in
+                tried.append(number)
+                done()
+            }
+        }
+        for _ in 1..<LetterTurns.pauseTicks { turns.tick() }
+        #expect(tried.isEmpty)
+        turns.tick()
+        #expect(tried.count == LetterTurns.resumedPerTick)
+        turns.tick()
+        #expect(tried == Array(0...LetterTurns.resumedPerTick))
+    }
+
     @Test func `letters for a slow broker wait in order, and the others go on`() {
         let turns = LetterTurns()
         let slow = BrokerID(2)

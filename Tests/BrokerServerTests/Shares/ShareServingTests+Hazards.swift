@@ -79,7 +79,7 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
-    @Test func `dead letters that wait use up the credit of a tick`() async throws {
+    @Test func `dead letters that wait leave the credit of a tick to the locks`() async throws {
         let (broker, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
         try await produce(client, testBatch(["a"]))
         let member = try await ShareMember("1", broker)
@@ -87,9 +87,9 @@ extension ShareServingTests {
         #expect(try await member.say(.init(0, .reject)) == KafkaError.none)
         let costs: [Int?] = try await broker.reference.run { broker in
             let leader = broker.shard.table.partition("t", 0)?.shareLeader
-            return [0, 1].map { leader?.tick(broker.shard.shares.now, credit: $0) }
+            return [1, 1].map { leader?.tick(broker.shard.shares.now, credit: $0) }
         }
-        #expect(costs == [0, 10])
+        #expect(costs.last == 0)
         try await broker.stop()
     }
 
