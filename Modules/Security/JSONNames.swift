@@ -23,4 +23,24 @@ public enum JSONNames {
         }
         return true
     }
+
+    /// How many names the outermost object of a JSON text has; one that is repeated counts again.
+    static func count(in text: [UInt8]) -> Int {
+        var (isInString, isEscaped, depth, count) = (false, false, 0, 0)
+        for byte in text {
+            if isInString {
+                isInString = isEscaped || byte != UInt8(ascii: "\"")
+                isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+                continue
+            }
+            switch byte {
+            case UInt8(ascii: "\""): isInString = true
+            case UInt8(ascii: "{"): depth += 1
+            case UInt8(ascii: "}"): depth -= 1
+            case UInt8(ascii: ":") where depth == 1: count += 1
+            default: break
+            }
+        }
+        return count
+    }
 }

@@ -55,6 +55,31 @@ import Testing
         }
     }
 
+    @Test func `a name that stands twice is refused, however it is written`() throws {
+        // {"alg":"ES256","alg":"none"}, and the same with an escape for the second a.
+        for header in [
+            "eyJhbGciOiJFUzI1NiIsImFsZyI6Im5vbmUifQ",
+            "eyJhbGciOiJFUzI1NiIsIlx1MDA2MWxnIjoibm9uZSJ9",
+        ] {
+            #expect(throws: TokenError.malformed("a name stands twice in its header")) {
+                try rules().judge(header + ".e30.AA", at: 1_000)
+            }
+        }
+        func user(_ claims: String) -> String? {
+            TokenRules.user(ofBelieved: "e30.\(claims).AA", claim: "sub")
+        }
+        // {"sub":"a","sub":"b"}, and the same with an escape for the second u.
+        #expect(user("eyJzdWIiOiJhIiwic3ViIjoiYiJ9") == nil)
+        #expect(user("eyJzdWIiOiJhIiwic1x1MDA3NWIiOiJiIn0") == nil)
+        // {"sub":"a","act":{"sub":"b"}}
+        #expect(user("eyJzdWIiOiJhIiwiYWN0Ijp7InN1YiI6ImIifX0") == "a")
+    }
+
+    @Test func `only the names of the outermost object are counted`() {
+        let text = #"{"a\\":"\":{","b":[{"c":1},":"],"d":{"e":{"f":2}},"b" : 3}"#
+        #expect(JSONNames.count(in: Array(text.utf8)) == 4)
+    }
+
     @Test func `only the names in JSON have to be short`() {
         let long = String(repeating: #"\":"#, count: 100)
         #expect(JSONNames.areShort(in: Array(#"{"a":"\#(long)","b\\":["\#(long)"],"c":1}"#.utf8)))

@@ -124,12 +124,40 @@ public struct TokenRules: Equatable, Sendable {
         guard type != Header.self || JSONNames.areShort(in: bytes) else {
             throw .malformed("its \(name) has a name of more than \(JSONNames.bytesMax) bytes")
         }
+        let read: TokenPart<Value>
         do {
             try bytes.withUnsafeBytes { try JSONNesting.validate($0) }
-            return try JSONDecoder().decode(type, from: Data(bytes))
+            read = try JSONDecoder().decode(TokenPart<Value>.self, from: Data(bytes))
         } catch {
             throw .malformed("its \(name) is no JSON of a token")
         }
+        // The decoder keeps the first of two equal names, where the issuer may have read the last.
+        guard read.nameCount == JSONNames.count(in: bytes) else {
+            throw .malformed("a name stands twice in its \(name)")
+        }
+        return read.value
+    }
+}
+
+/// Any name in the header or the claims of a token.
+private struct FieldName: CodingKey {
+    var stringValue: String
+    var intValue: Int? { nil }
+
+    init(stringValue: String) { self.stringValue = stringValue }
+    init?(intValue: Int) { nil }
+}
+
+/// The header or the claims of a token.
+private struct TokenPart<Value: Decodable>: Decodable {
+    /// How many names the decoder can tell apart.
+    let nameCount: Int
+    let value: Value
+
+    init(from decoder: any Decoder) throws {
+        let names = try decoder.container(keyedBy: FieldName.self).allKeys
+        nameCount = Set(names.map { $0.stringValue }).count
+        value = try Value(from: decoder)
     }
 }
 
@@ -140,16 +168,8 @@ private struct TokenClaims: Decodable {
     /// The names of all claims.
     private(set) var names: Set<String> = []
 
-    private struct Name: CodingKey {
-        var stringValue: String
-        var intValue: Int? { nil }
-
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
-    }
-
     init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: Name.self)
+        let fields = try decoder.container(keyedBy: FieldName.self)
         for key in fields.allKeys {
             let name = key.stringValue
             names.insert(name)
