@@ -80,10 +80,12 @@ struct SettingsText {
 
     /// Whether an earlier run has written here, even if the clients' list is another by now.
     private var hasTracesOfInstall: Bool {
-        let lists: [String] = lines.filter { Self.name($0) == "revoked" }.map { Self.value($0) }
-        if lists.contains(where: { $0.hasSuffix("client-revoked") }) { return true }
-        let hasListener = lines.contains(where: { Self.name($0) == "certificates" })
-        return hasListener && lists.contains(where: { $0.hasSuffix("peer-revoked") })
+        // Anywhere in a line, since a whole group may stand on one.
+        func has(_ word: String) -> Bool {
+            lines.contains { Self.isContent($0) && $0.firstRange(of: word) != nil }
+        }
+        if lines.contains(Self.head) || has("client-revoked") { return true }
+        return has("certificates:") && has("peer-revoked")
     }
 
     private static let head = "# Certificates, see martlet-security(7)."

@@ -84,6 +84,21 @@ extension ClusterTests {
             #expect(said.contains("only if tls.revoked names it"), "\(said)")
         }
 
+        @Test(arguments: ["/^# /d", "s/client-revoked/own/"])
+        func `admin stays out if the groups stand on one line each`(edit: String) async throws {
+            let lines = """
+                echo 'peer_tls: {mode: on, certificate: /c, key: /k, ca: /a}' >> e/brokerd.yaml
+                cert install s/machines/b1 --etc e; grep User:admin e/brokerd.yaml
+                sed -i -e '/^super_users:/d' -e '/^tls:/,$d' e/brokerd.yaml
+                echo 'tls: {certificate: /c, key: /k, client_ca: /a, revoked: /client-revoked}' \\
+                    >> e/brokerd.yaml
+                sed -i '\(edit)' e/brokerd.yaml
+                cert install s/machines/b1 --etc e
+                if grep User:admin e/brokerd.yaml; then exit 1; fi
+                """
+            _ = try await errors(of: lines)
+        }
+
         @Test func `install says that the settings name another list`() async throws {
             let lines = """
                 echo 'tls:' >> e/brokerd.yaml; echo '  revoked: /own' >> e/brokerd.yaml
