@@ -37,9 +37,9 @@ struct DaemonFile {
     /// Adds the keys that are missing or off, or says which ones there are to add.
     ///
     /// - Returns: whether the file has changed.
-    func add(_ wanted: SettingsText, filesAt prefix: String) throws -> Bool {
+    func add(_ wanted: SettingsText, filesAt prefix: String, in folder: String) throws -> Bool {
         var new = settings
-        let outcome = new.add(wanted, filesAt: prefix)
+        let outcome = new.add(wanted, filesAt: prefix, in: folder)
         if !outcome.kept.isEmpty {
             let names = outcome.kept.joined(separator: ", ")
             Terminal.put("\(path) has other values, which stay as they are: \(names)\n")
@@ -74,7 +74,8 @@ struct DaemonFile {
     /// The ports that this file would get and that settings in a folder use already, in words.
     func sharedPorts(_ wanted: SettingsText, in etc: String) -> [String] {
         var new = settings
-        let outcome = new.add(wanted, filesAt: "\(DaemonFragment.folder)/")
+        let folder = DaemonFragment.folder
+        let outcome = new.add(wanted, filesAt: "\(folder)/", in: folder)
         guard outcome.changed.contains("client_listeners") else { return [] }
         // Several names may be links to one file.
         var seen: Set<String> = []

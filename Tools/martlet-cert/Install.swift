@@ -112,10 +112,7 @@ struct Install: ToolCommand {
                 try dropIn(of: daemon).write(files.map(\.name))
             }
         }
-        let isChanged = try installSettings(
-            daemons,
-            filesAt: asCredentials ? "credential:" : "\(tls)/"
-        )
+        let isChanged = try installSettings(daemons, in: tls, asCredentials: asCredentials)
         guard daemons.isEmpty || daemons.contains(where: { $0.file != nil }) else {
             throw ToolFailure(
                 .refused,
@@ -293,9 +290,13 @@ struct Install: ToolCommand {
 
     /// Adds what the daemons' settings lack, or prints it.
     ///
-    /// - Parameter prefix: what stands before the name of a file in the settings.
     /// - Returns: whether a file was changed, or has to be changed by hand.
-    private func installSettings(_ daemons: [Daemon], filesAt prefix: String) throws -> Bool {
+    private func installSettings(
+        _ daemons: [Daemon],
+        in tls: String,
+        asCredentials: Bool
+    ) throws -> Bool {
+        let prefix = asCredentials ? "credential:" : "\(tls)/"
         var isChanged = false
         for (name, text, file) in daemons {
             // `cert init` cannot tell from a host's name that clients will come by IPv6.
@@ -310,7 +311,7 @@ struct Install: ToolCommand {
                 isChanged = true
                 continue
             }
-            if try file.add(fragment, filesAt: prefix) { isChanged = true }
+            if try file.add(fragment, filesAt: prefix, in: tls) { isChanged = true }
         }
         return isChanged
     }

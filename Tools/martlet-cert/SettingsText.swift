@@ -47,10 +47,16 @@ struct SettingsText {
 
     /// Adds keys with what belongs to them, as far as they are missing, off or empty.
     ///
-    /// - Parameter prefix: what stands before the name of a file in the new values. What the
-    ///   settings are shipped with names the same files in ``DaemonFragment/folder``, and counts as
-    ///   empty.
-    mutating func add(_ wanted: SettingsText, filesAt prefix: String) -> Outcome {
+    /// - Parameters:
+    ///   - wanted: the keys.
+    ///   - prefix: what stands before the name of a file in the new values. What the settings are
+    ///     shipped with names the same files in ``DaemonFragment/folder``, and counts as empty.
+    ///   - folder: where these files lie.
+    mutating func add(
+        _ wanted: SettingsText,
+        filesAt prefix: String,
+        in folder: String
+    ) -> Outcome {
         var outcome = Outcome()
         let wasInstalled = hasTracesOfInstall
         for key in wanted.lines.compactMap(Self.key) {
@@ -70,7 +76,7 @@ struct SettingsText {
                 lines.replaceSubrange(place, with: block)
                 outcome.changed.append(key)
             } else if Self.value(present[0]).isEmpty, Self.isFlatGroup(block) {
-                add(block.dropFirst(), below: key, filesAt: prefix, &outcome)
+                add(block.dropFirst(), below: key, filesAt: prefix, in: folder, &outcome)
             } else {
                 outcome.kept.append(key)
             }
@@ -95,6 +101,7 @@ struct SettingsText {
         _ wanted: ArraySlice<String>,
         below group: String,
         filesAt prefix: String,
+        in folder: String,
         _ outcome: inout Outcome
     ) {
         for line in wanted {
@@ -108,9 +115,13 @@ struct SettingsText {
                 outcome.changed.append("\(group).\(name)")
                 continue
             }
-            if Self.value(lines[index]) == Self.value(own) { continue }
-            let shipped = Self.value(own).replacing(prefix, with: "\(DaemonFragment.folder)/")
-            if ["", "off", "false", shipped].contains(Self.value(lines[index])) {
+            let (old, new) = (Self.value(lines[index]), Self.value(own))
+            let path = new.replacing(prefix, with: "\(folder)/")
+            let isSameFile = old.hasPrefix("/") && SmallFiles.whole(old) == SmallFiles.whole(path)
+            // A path may be written in any way, but has to give way to a credential.
+            if old == new || (isSameFile && new == path) { continue }
+            let shipped = new.replacing(prefix, with: "\(DaemonFragment.folder)/")
+            if isSameFile || ["", "off", "false", shipped].contains(old) {
                 lines[index] = own
                 outcome.changed.append("\(group).\(name)")
             } else {

@@ -108,6 +108,18 @@ extension ClusterTests {
             #expect(said.contains("names another file"), "\(said)")
         }
 
+        @Test func `install knows its own files, however the folder is written`() async throws {
+            let lines = """
+                cert install s/machines/b1 --etc e; cp e/brokerd.yaml first; ln -s e link
+                for etc in "$PWD/e/" "$PWD/link"; do cert install s/machines/b1 --etc "$etc"; done
+                cmp first e/brokerd.yaml
+                cert install s/machines/b1 --etc e --credentials --units u
+                test $(grep -c ': credential:' e/brokerd.yaml) = 8
+                """
+            let said = try await errors(of: lines)
+            #expect(!said.contains("names another file"), "\(said)")
+        }
+
         @Test(arguments: ["super_users: []", ""])
         func `a later install makes nobody a super user again`(line: String) async throws {
             let lines = """
