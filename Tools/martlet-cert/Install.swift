@@ -65,7 +65,9 @@ struct Install: ToolCommand {
 
     func perform() async throws {
         var files = try Self.files(in: folder)
-        try refuseWrongLists(files)
+        for (name, text) in files where name.hasSuffix("-revoked") {
+            try RevokedList.check(text, from: "\(folder)/\(name)")
+        }
         try refuseSharedPorts(try daemons())
         let tls = "\(settingsFolder)/tls"
         if keepAuthorities { files = try files.map { try Self.joined($0, withThatIn: tls) } }
@@ -177,19 +179,6 @@ struct Install: ToolCommand {
         )
         guard yes || Terminal.confirm("Take them out?") else {
             throw ToolFailure(.refused, "nothing was changed")
-        }
-    }
-
-    /// Refuses a list with which a daemon would keep its former one, and would not start again.
-    private func refuseWrongLists(_ files: [(name: String, text: String)]) throws {
-        for (name, text) in files where name.hasSuffix("-revoked") {
-            guard let line = RevokedList.wrongLine(in: text) else { continue }
-            throw ToolFailure(
-                .refused,
-                "nothing was changed: '\(line)' in \(folder)/\(name) is no serial number",
-                advice: "Write one number on each line; a remark after it must begin with #. Do "
-                    + "that also in the authority's file 'revoked', from which this one is copied."
-            )
         }
     }
 

@@ -1,4 +1,5 @@
 import TLS
+import ToolSupport
 
 /// A list of revoked certificates: each line begins with a serial number, or is a comment.
 enum RevokedList {
@@ -13,9 +14,16 @@ enum RevokedList {
         return text.split(whereSeparator: { ends.contains($0) })
     }
 
-    /// The first line for which the daemons would refuse the whole list; nil if there is none.
-    static func wrongLine(in text: String) -> Substring? {
-        lines(of: text).first(where: { !SerialNumber.read($0.utf8).isValid })
+    /// Refuses a list with which a daemon would keep its former one, and would not start again.
+    static func check(_ text: String, from path: String) throws {
+        for line in lines(of: text) where !SerialNumber.read(line.utf8).isValid {
+            throw ToolFailure(
+                .refused,
+                "nothing was changed: '\(line)' in \(path) is no serial number",
+                advice: "Write one number on each line; a remark after it must begin with #. The "
+                    + "machines' lists are copies of the authorities' files 'revoked'."
+            )
+        }
     }
 
     /// The serial number that a text begins with, as the daemons spell it; empty if there is none.

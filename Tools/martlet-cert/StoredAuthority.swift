@@ -24,9 +24,10 @@ struct StoredAuthority {
         if let text = try SmallFiles.read(certificatePath) {
             guard let key else { throw Self.missing(keyPath) }
             // The machines would get an empty list, and let everybody in again.
-            guard try SmallFiles.read("\(folder)/revoked") != nil else {
+            guard let list = try SmallFiles.read("\(folder)/revoked") else {
                 throw Self.missing("\(folder)/revoked")
             }
+            try RevokedList.check(list, from: "\(folder)/revoked")
             authority = try certificates(of: folder) {
                 try CertificateAuthority(
                     certificate: Certificate(pem: text),

@@ -55,12 +55,23 @@ extension ClusterTests {
 
         @Test func `install refuses a list that the daemons would refuse`() async throws {
             let lines = """
-                echo '4141 20270105' >> s/authorities/clients/revoked; cert revoke app --out s
+                echo '4141 20270105' >> s/machines/b1/client-revoked
                 if cert install s/machines/b1 --etc e; then exit 1; fi
                 test ! -e e/tls
                 """
             let said = try await errors(of: lines)
             #expect(said.contains("is no serial number"), "\(said)")
+        }
+
+        @Test(arguments: ["revoke app", "renew app", "init --client other"])
+        func `a list with a wrong line is not spread`(words: String) async throws {
+            let lines = """
+                echo '4141 20270105' >> s/authorities/clients/revoked; cp -a s before
+                if cert \(words) --out s; then exit 1; fi
+                diff -r before s
+                """
+            let said = try await errors(of: lines)
+            #expect(said.contains("clients/revoked is no serial number"), "\(said)")
         }
 
         @Test(arguments: ["s/client-revoked/own/", "s/revoked: \\(.*\\)/revoked: '\\1'/"])
