@@ -45,7 +45,7 @@ struct Allow: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
-        try user.checkIsNoPattern()
+        try user.checkIsOneName()
         try rights.checkGiven()
         try rights.checkTopics()
     }
@@ -75,7 +75,7 @@ struct Deny: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
-        try user.checkIsNoPattern()
+        try user.checkIsOneName()
         try rights.checkGiven()
         try rights.checkTopics()
     }

@@ -6,6 +6,8 @@ import Security
 struct PrincipalArgument: ExpressibleByArgument {
     /// The name without `User:`.
     let name: String
+    /// Whether it was typed like `user:app` or `Group:staff`.
+    private let hasWrongType: Bool
 
     /// As rules have it.
     var text: String { Principal(name).description }
@@ -15,10 +17,20 @@ struct PrincipalArgument: ExpressibleByArgument {
         guard !name.isEmpty, name.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else { return nil }
     }
 
-    init(text: String) { name = Principal(text: text)?.name ?? text }
+    init(text: String) {
+        let (principal, lower) = (Principal(text: text), text.lowercased())
+        name = principal?.name ?? text
+        hasWrongType = principal == nil && (lower.hasPrefix("user:") || lower.hasPrefix("group:"))
+    }
 
-    /// Refuses what looks like many users: a rule for it would hold for none of them.
-    func checkIsNoPattern() throws {
+    /// Refuses what looks like other users than it names: a rule for it would not hold for them.
+    func checkIsOneName() throws {
+        if hasWrongType {
+            throw ValidationError(
+                "'\(name)': write a user as NAME or User:NAME; there are no groups of users. If "
+                    + "all of this is the name, write '\(text)'"
+            )
+        }
         guard name != "*", name.hasSuffix("*") else { return }
         throw ValidationError("'\(name)': a rule is for one user, or for everybody with '*'")
     }

@@ -300,6 +300,14 @@ extension ClusterTests {
             try await TestCluster.run("acl-nothing", Self.oneBroker) { cluster in
                 let many = try await Self.run(cluster, "acl", "deny", "a*", "--read", "orders")
                 #expect(many.exit == .status(64), "\(many.report)")
+                for user in ["user:app", "USER:app", "Group:staff", "User:"] {
+                    let wrong = try await cluster.attempt("acl", "deny \(user) --read orders")
+                    #expect(wrong.exit == .status(64), "\(wrong.report)")
+                }
+                // Names may have colons, and a rule that was made by mistake can be taken back.
+                try await cluster.succeed("acl", "deny system:app --read orders")
+                try await cluster.succeed("acl", "deny User:user:app --read orders")
+                try await cluster.succeed("acl", "remove user:app --all")
                 for name in ["a,b", "'*-secret'", "'**'"] {
                     let words = "deny app --operation read --on \(name)"
                     let wrong = try await cluster.attempt("acl", words)
