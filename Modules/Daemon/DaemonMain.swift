@@ -67,7 +67,10 @@ public enum DaemonMain {
         switch arguments.action {
         case .show(let text):
             print(text)
-            return .success
+            if fflush(nil) == 0 || errno == EPIPE { return .success }
+            let reason = String(cString: strerror(errno))
+            StandardErrorSink.writePlain("\(name): cannot write: \(reason)\n")
+            return .failure
         case .refuse(let text):
             StandardErrorSink.writePlain(text + "\n")
             return .usage

@@ -124,7 +124,29 @@ extension ToolCommand {
             Glibc.exit(ToolStatus.usage.rawValue)
         }
         refuseUnknownSubcommand()
-        await main()
+        await parseAndRun()
+    }
+
+    /// As the parser's own `main`, which would not notice that its help could not be written.
+    private static func parseAndRun() async {
+        do {
+            var command = try await asyncParseAsRoot()
+            if var tool = command as? any AsyncParsableCommand {
+                try await tool.run()
+            } else {
+                try command.run()
+            }
+            return
+        } catch {
+            guard exitCode(for: error).isSuccess else { Self.exit(withError: error) }
+            let text = fullMessage(for: error, columns: nil)
+            if !text.isEmpty { print(text) }
+        }
+        do throws(ToolFailure) {
+            try Terminal.finishPrinting()
+        } catch {
+            Self.exit(withError: explain(error))
+        }
     }
 }
 

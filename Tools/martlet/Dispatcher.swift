@@ -16,7 +16,7 @@ enum Dispatcher {
         switch arguments.first {
         case nil, "-h", "--help":
             show(verbs)
-            exit(arguments.isEmpty ? 64 : 0)
+            if arguments.isEmpty { exit(64) }
         case "help" where arguments.count == 1:
             show(verbs)
         case "help":
@@ -28,6 +28,11 @@ enum Dispatcher {
             print("martlet \(Release.version)")
         case let verb?:
             run(verb, Array(arguments.dropFirst()), verbs)
+        }
+        // A reader that has gone is no failure.
+        if fflush(nil) != 0, errno != EPIPE {
+            complain("cannot write: \(String(cString: strerror(errno)))")
+            exit(1)
         }
     }
 

@@ -33,6 +33,15 @@ extension ClusterTests {
             #expect(left.output == "69\n69\nold\n", "\(left.report)")
         }
 
+        @Test(arguments: ["martlet", "martlet-topic", "brokerd"])
+        func `a help that cannot be written is no success`(_ program: String) async throws {
+            let help = "'\(try Places.product(program))' --help"
+            let full = try await run("topic", "\(help); \(help) > /dev/full")
+            #expect(full.output.lowercased().contains("usage"), "\(full.report)")
+            #expect(full.exit == .status(1), "\(full.report)")
+            #expect(full.errors.contains("cannot write"), "\(full.report)")
+        }
+
         @Test func `a state that no group can have is refused`() async throws {
             let list = try await run("group", "$verb list --state Stabel \(Self.nobody)")
             #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
