@@ -24,6 +24,25 @@ public func saying(
     try await body()
 }
 
+/// The folders for ``removeIfEmpty(whenInterrupted:)``, innermost first; set before any handler.
+nonisolated(unsafe) private var newFolders: [UnsafeMutablePointer<CChar>] = []
+
+/// If a signal ends the process from now on, these folders are removed as far as they are empty.
+///
+/// - Parameter folders: the outermost first.
+public func removeIfEmpty(whenInterrupted folders: [String]) {
+    for folder in folders.reversed() {
+        if let path = strdup(folder) { newFolders.append(path) }
+    }
+    for number in Interruption.signals {
+        signal(number) { number in
+            for path in newFolders { _ = rmdir(path) }
+            signal(number, SIG_DFL)
+            raise(number)
+        }
+    }
+}
+
 /// A SIGINT, SIGTERM or SIGHUP that was put off, so that a tool can stop in order.
 public struct Interruption: Error {
     /// The signal that was put off; 0 if none has come.

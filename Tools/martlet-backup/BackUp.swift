@@ -57,8 +57,9 @@ struct BackUp: ToolCommand {
         do {
             let created = try Self.create(folder)
             let lock = try folder.lock()
+            // An empty folder with today's name would pass for today's backup.
+            removeIfEmpty(whenInterrupted: created)
             defer {
-                // An empty folder with today's name would pass for today's backup.
                 folder.removeIfEmpty(created)
                 lock.release()
             }

@@ -33,6 +33,18 @@ extension ClusterTests {
             #expect(left.output == "69\n69\nold\n", "\(left.report)")
         }
 
+        @Test func `a backup that a signal ends early leaves no folder of its own`() async throws {
+            let script = """
+                mkdir old
+                $verb a --to old/year/day --bootstrap 127.0.0.1:1 --timeout 60 2> said &
+                until [ -s said ]; do sleep 0.1; done
+                kill $!; wait $! || echo $?
+                find old
+                """
+            let left = try await run("backup", script)
+            #expect(left.output == "143\nold\n", "\(left.report)")
+        }
+
         @Test(arguments: ["martlet", "martlet-topic", "brokerd"])
         func `a help that cannot be written is no success`(_ program: String) async throws {
             let help = "'\(try Places.product(program))' --help"
