@@ -1,5 +1,17 @@
 public import NIOCore
 
+extension SocketAddress {
+    /// The IP address under which a caller is counted; nil if it has none.
+    ///
+    /// It is the same at all listeners, although one at `[::]` sees 10.0.0.1 as `::ffff:10.0.0.1`.
+    public var callerAddress: String? {
+        guard let text = ipAddress else { return nil }
+        let prefix = "::ffff:"
+        guard text.hasPrefix(prefix), text.utf8.contains(UInt8(ascii: ".")) else { return text }
+        return String(text.dropFirst(prefix.count))
+    }
+}
+
 /// A limited number of places for connections that have not shown who they are.
 ///
 /// A new connection always gets a place. If there is none left, the address that holds the most

@@ -21,7 +21,7 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
     var isOpen: Bool { context != nil }
 
     /// From where the client calls, without its port; it is kept, since a closed socket has none.
-    private(set) lazy var address = context?.channel.remoteAddress?.ipAddress ?? ""
+    private(set) lazy var address = context?.channel.remoteAddress?.callerAddress ?? ""
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 

@@ -4,6 +4,15 @@ import TLS
 import Testing
 
 @Suite struct ConnectionPlacesTests {
+    @Test func `a caller by IPv4 has one address at all listeners`() throws {
+        let mapped = try SocketAddress(ipAddress: "::ffff:10.0.0.1", port: 1)
+        #expect(mapped.callerAddress == "10.0.0.1")
+        for host in ["10.0.0.1", "::1", "fd00::ffff:a00:1", "::ffff:1:a00:1"] {
+            let address = try SocketAddress(ipAddress: host, port: 1)
+            #expect(address.callerAddress == host)
+        }
+    }
+
     @Test func `who connects again and again pushes out only its own connections`() {
         var places = ConnectionPlaces(countMax: 4)
         let peer = EmbeddedChannel()

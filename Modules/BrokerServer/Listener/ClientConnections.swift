@@ -61,7 +61,7 @@ final class ClientConnections {
         for broker: Broker,
         at listener: ClientListener = .usual
     ) throws {
-        let peer = channel.remoteAddress?.ipAddress ?? "unknown"
+        let peer = channel.remoteAddress?.callerAddress ?? "unknown"
         let descriptor = try channel.descriptor
         let overQuota = broker.quotas.refusal(ofConnectionFrom: peer)
         let isStranger = listener.tls == .mutual || !listener.mechanisms.isEmpty

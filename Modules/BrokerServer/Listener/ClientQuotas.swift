@@ -189,10 +189,8 @@ final class ClientQuotas {
     ) -> ConnectionLimits.Refusal? {
         guard !areNone else { return nil }
         let clients = QuotaEntity(address: QuotaSubject(name: address))
-        // A listener at [::] sees the client 10.0.0.1 as ::ffff:10.0.0.1. A quota may name either.
-        let prefix = "::ffff:"
-        let plain = address.hasPrefix(prefix) ? String(address.dropFirst(prefix.count)) : address
-        let other = plain == address ? prefix + address : plain
+        // A quota may name the client 10.0.0.1 as a socket at [::] sees it.
+        let other = "::ffff:" + address
         let own = byEntity[clients] ?? byEntity[QuotaEntity(address: QuotaSubject(name: other))]
         let quota = own ?? byEntity[QuotaEntity(address: .others)]
         guard let limit = quota?.limit(.connection) else { return nil }

@@ -365,8 +365,7 @@ struct ClientQuotaTests {
         }
         #expect(admitted("10.0.0.1", at: now) == 11)
         #expect(admitted("10.0.0.2", at: now) == 100)
-        #expect(admitted("::ffff:10.0.0.2", at: now) == 100, "as a listener at [::] sees it")
-        #expect(admitted("10.0.0.4", at: now) == 100, "named as such a listener sees it")
+        #expect(admitted("10.0.0.4", at: now) == 100, "named as a socket at [::] sees it")
         #expect(admitted("10.0.0.3", at: now) == 11, "each has its own")
         #expect(admitted("10.0.0.1", at: now + .seconds(3)) == 3)
     }
