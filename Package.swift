@@ -239,7 +239,7 @@ let modules: [Target] = [
             deque,
         ]
     ),
-    module("Console", ["Model", "Telemetry", "TLS", nioCore, nioPosix, nioHTTP1]),
+    module("Console", ["Model", "Telemetry", "TLS", "HostNames", nioCore, nioPosix, nioHTTP1]),
 
     // Floor 6: what both daemons are put together from.
     module(

@@ -1,3 +1,4 @@
+import HostNames
 public import Model
 public import NIOCore
 import NIOHTTP1
@@ -83,13 +84,8 @@ public final class ConsoleServer: Sendable {
         tls: TLSIdentity? = nil,
         clients: ClientCertificates = .none
     ) async throws -> Address {
-        let bootstrap = bootstrap(tls, clients)
-        // The resolver refuses `::1` and `::` while the machine's network has only IPv4.
-        if let number = try? SocketAddress(ipAddress: address.host, port: address.port) {
-            return keep(try await bootstrap.bind(to: number).get(), address)
-        }
-        let channel = try await bootstrap.bind(host: address.host, port: address.port).get()
-        return keep(channel, address)
+        let socket = try address.forListening()
+        return keep(try await bootstrap(tls, clients).bind(to: socket).get(), address)
     }
 
     /// Listens on a socket that the service manager has passed in.

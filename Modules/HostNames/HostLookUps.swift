@@ -92,7 +92,7 @@ public final class HostLookUps: Sendable {
     ///
     /// Two followers may call each other for the first time when their leader has gone.
     public func prepare(_ names: [String]) {
-        let names = Set(names).filter { (try? SocketAddress(ipAddress: $0, port: 0)) == nil }
+        let names = Set(names).filter { Address(host: $0, port: 0).numeric == nil }
         let times = hosts.withLock { hosts in
             names.map {
                 (due: hosts[$0].map { $0.askedAt + Self.ageMax } ?? .distantPast, name: $0)

@@ -27,9 +27,7 @@ extension ClientBootstrap {
         options: ClientOptions,
         lookUps: HostLookUps
     ) -> EventLoopFuture<any Channel> {
-        if let number = try? SocketAddress(ipAddress: address.host, port: address.port) {
-            return connect(to: number)
-        }
+        if let number = address.numeric { return connect(to: number) }
         let names = lookUps.resolver(of: address, on: loop)
         // A promise keeps its first result.
         let ended = loop.makePromise(of: Void.self)

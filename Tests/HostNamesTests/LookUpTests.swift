@@ -9,6 +9,14 @@ import Testing
 
 /// How names become addresses.
 @Suite(.timeLimit(.minutes(1))) struct LookUpTests {
+    /// Only a machine with one kind of address can tell this from a look-up.
+    @Test(arguments: ["127.0.0.1", "0.0.0.0", "::1", "::"])
+    func `an IP address is taken as it is written`(host: String) throws {
+        let found = try Address(host: host, port: 9092).forListening()
+        #expect(found.ipAddress == host)
+        #expect(found.port == 9092)
+    }
+
     @Test func `a name that takes long is looked up once, and holds up no other`() async throws {
         let answer = WakeSignal()
         let count = Atomic(0)

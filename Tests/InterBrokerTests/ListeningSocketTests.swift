@@ -40,14 +40,6 @@ import Testing
         #expect(!ListeningSocket.isBound(socket, to: Address(host: "::", port: port)))
     }
 
-    /// Only a machine with one kind of address can tell this from a look-up.
-    @Test(arguments: ["127.0.0.1", "0.0.0.0", "::1", "::"])
-    func `an IP address is taken as it is written`(host: String) throws {
-        let found = try ListeningSocket.socketAddress(of: Address(host: host, port: 9092))
-        #expect(found.ipAddress == host)
-        #expect(found.port == 9092)
-    }
-
     @Test func `an address that is taken is refused in the system's words`() throws {
         let socket = try ListeningSocket.bind(Address(host: "127.0.0.1", port: 0))
         defer { close(socket) }

@@ -150,11 +150,9 @@ extension ClientBootstrap {
         to address: Address,
         on loop: any EventLoop
     ) -> EventLoopFuture<any Channel> {
-        guard let number = try? SocketAddress(ipAddress: address.host, port: address.port) else {
-            return resolver(HostLookUps.shared.resolver(of: address, on: loop))
-                .connect(host: address.host, port: address.port)
-        }
-        return connect(to: number)
+        if let number = address.numeric { return connect(to: number) }
+        return resolver(HostLookUps.shared.resolver(of: address, on: loop))
+            .connect(host: address.host, port: address.port)
     }
 }
 

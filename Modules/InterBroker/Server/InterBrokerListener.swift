@@ -1,4 +1,5 @@
 import Glibc
+import HostNames
 import InterBrokerProtocol
 public import Logging
 public import Model
@@ -47,7 +48,7 @@ public final class InterBrokerListener: Sendable {
     @discardableResult
     public func start() async throws(InterBrokerError) -> Address {
         do {
-            let resolved = try ListeningSocket.socketAddress(of: address)
+            let resolved = try address.forListening()
             try ListenerPolicy.validate(resolved, insecurePeers: shared.options.servesOthers)
         } catch {
             throw .cannotListen(address: address.description, reason: reason(of: error))

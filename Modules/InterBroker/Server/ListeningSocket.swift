@@ -1,4 +1,5 @@
 import Glibc
+import HostNames
 public import Model
 public import NIOCore
 
@@ -57,20 +58,9 @@ public enum ListeningSocket {
             || wanted.ipAddress == "0.0.0.0" && bound.ipAddress == "::"
     }
 
-    /// Where to listen; the name of a host is looked up, an IP address is not.
-    ///
-    /// The resolver goes by the addresses that the machine has at the moment. With only IPv6 it
-    /// makes `::ffff:127.0.0.1` of `127.0.0.1`, and with only IPv4 it refuses `::1` and `::`.
-    static func socketAddress(of address: Address) throws -> SocketAddress {
-        if let number = try? SocketAddress(ipAddress: address.host, port: address.port) {
-            return number
-        }
-        return try SocketAddress.makeAddressResolvingHost(address.host, port: address.port)
-    }
-
     private static func resolve(_ address: Address) throws(InterBrokerError) -> SocketAddress {
         do {
-            return try socketAddress(of: address)
+            return try address.forListening()
         } catch {
             throw .cannotListen(address: address.description, reason: "\(error)")
         }
