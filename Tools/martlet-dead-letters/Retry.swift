@@ -26,7 +26,8 @@ struct Retry: ToolCommand {
             --timeout if that is longer. A run that is killed or paused keeps the topic until its \
             session ends (45 s by default), and its last letters may be sent again. After Ctrl-C \
             or SIGTERM it finishes the letters that are under way, and frees the topic; a second \
-            one kills it. It finishes them, too, when its terminal is closed.
+            one kills it. It finishes them, too, when its terminal is closed. If no broker \
+            answers, it may try that for longer than --timeout.
 
             A half message that nobody has decided is left out without --commit-half-messages, \
             and stays in the list. A letter that its topic refuses, for instance as too large, or \
