@@ -88,8 +88,12 @@ extension ConsumerGroupCoordinator {
         guard case .success(let summary) = shareGroup(id), summary.isEmpty else {
             return completion(.nonEmptyGroup)
         }
+        // By name: Java's client reads a topic that was created again before it is assigned.
+        let catalog = topics
+        let named = live.group.shareTopics.compactMap { catalog.groupTopic(named: $0.name)?.id }
+        let topicIDs = Set(summary.topics.map(\.id) + named).sorted()
         live.isBeingDeleted = true
-        removeShareState(id, summary.topics.map(\.id)) { error in
+        removeShareState(id, topicIDs) { error in
             live.isBeingDeleted = false
             if let error { return completion(error) }
             guard partition.modern[id] === live else { return completion(.notCoordinator) }

@@ -383,4 +383,36 @@ import Testing
         #expect(try await list([], client) == [])
         try await broker.stop()
     }
+
+    @Test(.timeLimit(.minutes(2)))
+    func `a share group is also deleted in a topic that was created again`() async throws {
+        let (broker, client) = try await start()
+        var beat = ShareGroupHeartbeatRequest()
+        (beat.groupId, beat.memberId, beat.subscribedTopicNames) = ("g", "a", ["orders"])
+        func send() async throws -> ShareGroupHeartbeatResponse {
+            typealias Response = ShareGroupHeartbeatResponse
+            let answer = try await client.call(.shareGroupHeartbeat, 1, beat, Response.self)
+            try #require(answer.errorCode == 0)
+            return answer
+        }
+        while try await send().assignment?.topicPartitions.isEmpty != false {}
+        beat.memberEpoch = -1
+        _ = try await send()
+        try await broker.reference.run { broker in
+            guard let old = broker.metadata.topic(named: "orders") else { return }
+            (broker.controllers as? TestController)?.commit(.deleteTopic(old.topicID))
+        }
+        try await broker.createTopic("orders", partitions: 2)
+        try await broker.reference.run { broker in
+            let new = broker.metadata.topic(named: "orders")?.topicID
+            broker.shard.coordinator.removeShareState = { _, topics, done in
+                done(topics.count == 1 && topics.first == new ? nil : .unknownTopicID)
+            }
+        }
+        var request = DeleteGroupsRequest()
+        request.groupsNames = ["g"]
+        let deleted = try await client.call(.deleteGroups, 2, request, DeleteGroupsResponse.self)
+        #expect(deleted.results.first?.errorCode == 0)
+        try await broker.stop()
+    }
 }
