@@ -33,9 +33,14 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     private var silent: Set<BrokerID> = []
     /// How many questions went around them; the brokers that pass them on take turns.
     private var detours = 0
+    /// How many calls of `followLeaders` pass over the questions that wait.
+    private var ticksUntilSearch = 0
 
     /// Questions for one broker that wait; more fail at once.
     private static var waitingMax: Int { 100_000 }
+
+    /// Questions that wait and are looked at in each tick, on average.
+    private static var searchedPerTick: Int { 5_000 }
 
     /// The bytes of texts after which a call takes no more questions: JSON may need six for each,
     /// and a call that is too large would fail for all of them.
@@ -93,9 +98,12 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     /// Gives up the questions whose groups have another leader by now, so that it can be asked.
     ///
     /// A call to a machine that has gone takes much longer to fail than an election takes.
+    /// Among many questions that wait, as markers for a full disk do, this happens a little late.
     /// - Parameter leader: who leads a group; nil if that is not known.
     func followLeaders(_ leader: (RaftGroupID) -> BrokerID?) {
         var givenUp: [Waiting] = []
+        ticksUntilSearch = max(0, ticksUntilSearch - 1)
+        let searches = ticksUntilSearch == 0
         for broker in asked.sorted() {
             func stays(_ one: Waiting) -> Bool {
                 guard let group = one.group, let new = leader(group), new != one.broker else {
@@ -107,7 +115,9 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
             for (place, one) in (sent[broker] ?? []).enumerated() {
                 if let one, !stays(one) { sent[broker]?[place] = nil }
             }
+            guard searches else { continue }
             waiting[broker] = waiting[broker]?.filter(stays)
+            ticksUntilSearch += (waiting[broker]?.count ?? 0) / Self.searchedPerTick
         }
         for one in givenUp { one.completion(nil) }
     }
