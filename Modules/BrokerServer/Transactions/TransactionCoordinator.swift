@@ -183,6 +183,7 @@ extension BrokerLogLines {
     static func transactionNotEnded(
         _ ending: TransactionEnding,
         _ reason: String,
+        _ unlogged: Int,
         _ logger: Logger
     ) {
         logger.warning(
@@ -190,7 +191,7 @@ extension BrokerLogLines {
             Partition \(ending.topic)-\(ending.partition) has not ended the transaction of \
             \(quoted(ending.transactionalID)), producer \(ending.marker.producerID), yet: \
             \(reason). It is asked again until it has; committed readers see nothing behind it \
-            before that
+            before that\(more(unlogged))
             """,
             metadata: [
                 "MARTLET_TOPIC": "\(ending.topic)", "MARTLET_PARTITION": "\(ending.partition)",

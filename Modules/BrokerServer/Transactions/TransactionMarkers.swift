@@ -51,6 +51,10 @@ final class TransactionMarkers: TransactionMarkerSender {
     private var isSending = false
     /// What is tried again, and when.
     private var failed: [(delivery: Delivery, time: NIODeadline)] = []
+    /// A full disk can make the markers of thousands of transactions fail together.
+    private var lines = LineBudget<Line>()
+
+    private enum Line { case notEnded }
 
     /// The most attempts in one turn of the loop.
     static let turnMax = 1_000
@@ -217,11 +221,11 @@ final class TransactionMarkers: TransactionMarkerSender {
     private func fail(_ delivery: Delivery, _ error: KafkaError) {
         let pause = Self.pauses.first.nanoseconds << min(delivery.attempts, 10)
         delivery.attempts += 1
-        if delivery.attempts == Self.attemptsLogged {
+        if delivery.attempts == Self.attemptsLogged, let unlogged = lines.take(.notEnded) {
             let reason =
                 areMetadataBehind(delivery)
                 ? "this broker's metadata lack a topic of that transaction" : "\(error)"
-            BrokerLogLines.transactionNotEnded(delivery.ending, reason, broker.logger)
+            BrokerLogLines.transactionNotEnded(delivery.ending, reason, unlogged, broker.logger)
         }
         if haveControllersForgotten(delivery), delivery.attempts >= Self.attemptsLogged {
             broker.shard.shared.limits.troubles.note(.stalledTransaction)

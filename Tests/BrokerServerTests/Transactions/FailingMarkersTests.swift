@@ -1,3 +1,4 @@
+import LogCapture
 import Model
 import NIOCore
 import NIOEmbedded
@@ -23,5 +24,38 @@ import Testing
         #expect(looks == 24_000 && givenUp == 0)
         calls.followLeaders { _ in 3 }
         #expect(givenUp == 21_000)
+    }
+
+    @Test func `markers that keep failing do not fill the journal`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let marker = TransactionMarker(
+            producerID: 7,
+            producerEpoch: 2,
+            coordinatorEpoch: 4,
+            isCommit: true,
+            transactionVersion: 2
+        )
+        for partition in Int32(0)..<20 {
+            let ending = TransactionEnding(
+                transactionalID: "x",
+                marker: marker,
+                topic: "gone",
+                partition: partition
+            )
+            manual.broker.markers.end(
+                ending,
+                isWanted: { true },
+                proveTerm: { $0(true) },
+                failed: {},
+                completion: {}
+            )
+        }
+        for _ in 0..<16 {
+            manual.broker.markers.tick(at: .now() + .seconds(10))
+            manual.settle()
+        }
+        let lines = manual.log.texts.filter { $0.hasPrefix("Partition gone-") }
+        #expect(lines.count == 5)
     }
 }
