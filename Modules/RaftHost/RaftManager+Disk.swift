@@ -1,7 +1,8 @@
+import DequeModule
 public import Disk
 import Logging
 public import Model
-import NIOCore
+public import NIOCore
 import Raft
 import RaftLog
 import Telemetry
@@ -264,6 +265,14 @@ extension Replica {
         guard storage.takesClientRecords else { return false }
         return (manager.fullPeers.isEmpty && fullMembers.isEmpty(at: manager.ticks))
             || hasRoomOnMajority
+    }
+
+    /// Whether disks lack room, and something that was proposed before a time still waits.
+    ///
+    /// Then it is of no use to append more: it would wait behind that.
+    public func waitsForRoom(since time: NIODeadline) -> Bool {
+        guard let oldest = pending.first, oldest.proposed <= time else { return false }
+        return !takesClientRecords
     }
 
     /// Whether a member's disk has room for clients' records, as far as is known here.

@@ -1,6 +1,7 @@
 import Disk
 import LogCapture
 import Model
+import NIOCore
 import Raft
 import RaftHost
 import RaftLog
@@ -106,6 +107,22 @@ import Testing
         let next = try #require(cluster.leaders().first)
         let after = try propose("after", to: next, in: cluster)
         #expect(isDone(after))
+    }
+
+    @Test func `a leader knows that a proposal waits for followers without room`() throws {
+        let (cluster, leader) = try started()
+        let replica = try #require(cluster.replica(leader))
+        let followers = cluster.hosts.filter { $0 !== leader }
+        replica.propose(batch("with room"), .committed) { _ in }
+        #expect(!replica.waitsForRoom(since: .distantFuture))
+        for host in followers { fill(host) }
+        #expect(cluster.run(ticks: 20) { !replica.takesClientRecords })
+        #expect(!replica.waitsForRoom(since: .distantFuture))
+        replica.propose(batch("without"), .committed) { _ in }
+        #expect(replica.waitsForRoom(since: .distantFuture))
+        #expect(!replica.waitsForRoom(since: .distantPast))
+        for host in followers { host.files.setCapacity(nil) }
+        #expect(cluster.run { !replica.waitsForRoom(since: .distantFuture) })
     }
 
     @Test func `a leader refuses records while one follower is full and the other one away`() throws

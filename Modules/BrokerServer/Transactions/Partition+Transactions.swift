@@ -42,6 +42,10 @@ extension Partition {
         completion: @escaping (KafkaError) -> Void
     ) {
         guard isConfirmedLeader, let replica else { return completion(.notLeaderOrFollower) }
+        // Each retry would be appended again, and would hold up the other markers of its call.
+        guard !replica.waitsForRoom(since: .now() - .seconds(2)) else {
+            return completion(.notEnoughReplicas)
+        }
         let user = confirmations.user(of: marker.producerID)
         confirmations.void(marker.producerID)
         switch producers.check(marker) {
