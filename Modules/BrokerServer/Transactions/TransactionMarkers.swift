@@ -20,12 +20,20 @@ final class TransactionMarkers: TransactionMarkerSender {
         /// The Raft group that had the partition's name while the coordinator was known to lead.
         var group: RaftGroupID?
         var attempts = 0
+        /// When the first attempt has failed.
+        var failedSince: NIODeadline?
+        /// Whether it has failed so often, or for so long, that a warning is due or was written.
+        var isLate = false
         /// Since when the metadata lack the partition.
         var missingSince: NIODeadline?
         /// Since when a controller keeps calling metadata current that are behind the transaction.
         var forgottenSince: NIODeadline?
         /// Whether the last attempt may have gone to a deleted topic of the same name.
         var isInDoubt = false
+
+        var place: FailedMarkers<Delivery>.Place {
+            FailedMarkers<Delivery>.Place(topic: ending.topic, partition: ending.partition)
+        }
 
         init(
             _ ending: TransactionEnding,
@@ -49,8 +57,7 @@ final class TransactionMarkers: TransactionMarkerSender {
     private var unsent: Deque<() -> Void> = []
     /// Whether `sendUnsent` is running, or waits in `budget`.
     private var isSending = false
-    /// What is tried again, and when.
-    private var failed: [(delivery: Delivery, time: NIODeadline)] = []
+    private var failed = FailedMarkers<Delivery>()
     /// A full disk can make the markers of thousands of transactions fail together.
     private var lines = LineBudget<Line>()
 
@@ -60,8 +67,8 @@ final class TransactionMarkers: TransactionMarkerSender {
     static let turnMax = 1_000
     /// Between two attempts; each pause is twice as long as the one before.
     private static let pauses = (first: TimeAmount.milliseconds(100), last: TimeAmount.seconds(3))
-    /// After so many attempts, about half a minute, a warning is logged.
-    private static let attemptsLogged = 15
+    /// After so many attempts, or so much time in a long line, a warning is logged.
+    private static let late = (attempts: 15, time: TimeAmount.seconds(30))
     /// A topic counts as deleted when the metadata have lacked it for so long.
     ///
     /// A former controller leader, which may not know the topic, stops answering before that.
@@ -132,11 +139,20 @@ final class TransactionMarkers: TransactionMarkerSender {
     func tick(at now: NIODeadline) {
         calls.followLeaders { broker.leaders.leader(of: $0)?.node.broker }
         relayed.followLeaders { broker.leaders.leader(of: $0)?.node.broker }
-        guard !failed.isEmpty else { return }
-        let due = failed.filter { $0.time <= now }
-        guard !due.isEmpty else { return }
-        failed.removeAll { $0.time <= now }
-        for one in due { attempt(one.delivery) }
+        let due = failed.takeDue(at: now) {
+            broker.metadata.partition($0.topic, $0.partition) != nil
+        }
+        for delivery in due { attempt(delivery) }
+    }
+
+    /// Lets more markers of a partition go, since one of them needs no further attempt.
+    private func resumeLine(of delivery: Delivery) {
+        guard delivery.attempts > 0 else { return }
+        for next in failed.takeAfterSuccess(in: delivery.place) {
+            // Counted first: one attempt may end at once, and lead to the next.
+            budget.spend(1)
+            attempt(next)
+        }
     }
 
     private func attempt(_ delivery: Delivery) {
@@ -144,7 +160,7 @@ final class TransactionMarkers: TransactionMarkerSender {
     }
 
     private func send(_ delivery: Delivery) {
-        guard delivery.isWanted() else { return }
+        guard delivery.isWanted() else { return resumeLine(of: delivery) }
         let ending = delivery.ending
         guard let info = broker.metadata.partition(ending.topic, ending.partition) else {
             return lookForDeletion(delivery)
@@ -209,29 +225,34 @@ final class TransactionMarkers: TransactionMarkerSender {
     }
 
     private func ended(_ delivery: Delivery, _ error: KafkaError) {
-        guard delivery.isWanted() else { return }
+        guard delivery.isWanted() else { return resumeLine(of: delivery) }
         // `invalidProducerEpoch` counts as done: the partition has a newer epoch, so nothing of
         // this one is open there. Without authorization any client can write a newer epoch; if
         // this were tried again, the transactional id would wait for ever.
         guard error == .none || error == .invalidProducerEpoch else { return fail(delivery, error) }
         guard !delivery.isInDoubt else { return fail(delivery, .unknownTopicOrPartition) }
         delivery.completion()
+        resumeLine(of: delivery)
     }
 
     private func fail(_ delivery: Delivery, _ error: KafkaError) {
         let pause = Self.pauses.first.nanoseconds << min(delivery.attempts, 10)
         delivery.attempts += 1
-        if delivery.attempts == Self.attemptsLogged, let unlogged = lines.take(.notEnded) {
+        let now = NIODeadline.now()
+        let (since, wasLate) = (delivery.failedSince ?? now, delivery.isLate)
+        delivery.failedSince = since
+        delivery.isLate = delivery.attempts >= Self.late.attempts || now >= since + Self.late.time
+        if delivery.isLate, !wasLate, let unlogged = lines.take(.notEnded) {
             let reason =
                 areMetadataBehind(delivery)
                 ? "this broker's metadata lack a topic of that transaction" : "\(error)"
             BrokerLogLines.transactionNotEnded(delivery.ending, reason, unlogged, broker.logger)
         }
-        if haveControllersForgotten(delivery), delivery.attempts >= Self.attemptsLogged {
+        if haveControllersForgotten(delivery), delivery.isLate {
             broker.shard.shared.limits.troubles.note(.stalledTransaction)
         }
-        let time = NIODeadline.now() + .nanoseconds(min(pause, Self.pauses.last.nanoseconds))
-        failed.append((delivery, time))
+        let time = now + .nanoseconds(min(pause, Self.pauses.last.nanoseconds))
+        failed.add(delivery, for: delivery.place, until: time)
         delivery.failed()
     }
 

@@ -26,6 +26,23 @@ import Testing
         #expect(givenUp == 21_000)
     }
 
+    @Test func `of a long line one marker is tried in a tick, and a success lets two go`() {
+        typealias Place = FailedMarkers<Int>.Place
+        let (full, sound) = (Place(topic: "t", partition: 0), Place(topic: "t", partition: 1))
+        let now = NIODeadline.uptimeNanoseconds(1)
+        var failed = FailedMarkers<Int>()
+        for number in 0..<100 { failed.add(number, for: full, until: now) }
+        for number in 100...101 { failed.add(number, for: sound, until: now) }
+        failed.add(102, for: sound, until: .distantFuture)
+        let first = failed.takeDue(at: now) { _ in true }
+        let second = failed.takeDue(at: now) { _ in true }
+        let resumed = failed.takeAfterSuccess(in: full)
+        let withoutTopic = failed.takeDue(at: now) { _ in false }
+        let early = failed.takeAfterSuccess(in: sound)
+        #expect(first.sorted() == [0, 100, 101] && second == [1] && resumed == [2, 3])
+        #expect(withoutTopic == Array(4..<100) && early == [102])
+    }
+
     @Test func `markers that keep failing do not fill the journal`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }

@@ -1,0 +1,50 @@
+import DequeModule
+import NIOCore
+
+/// The markers that are to be tried again, in one line for each partition.
+///
+/// Thousands of transactions can wait for the same full disk. If all their markers were tried
+/// every few seconds, they would crowd out those for sound partitions. So of a long line only one
+/// is tried in each tick, and each success lets two more go.
+struct FailedMarkers<Marker> {
+    /// A partition by its name, which a marker keeps if the topic is deleted and created again.
+    struct Place: Hashable {
+        let topic: String
+        let partition: Int32
+    }
+
+    private var lines: [Place: Deque<(marker: Marker, time: NIODeadline)>] = [:]
+
+    /// A line with more markers than this is long.
+    static var shortLineMax: Int { 10 }
+
+    /// Keeps a marker until a time, or until others have succeeded in its partition.
+    mutating func add(_ marker: Marker, for place: Place, until time: NIODeadline) {
+        lines[place, default: []].append((marker, time))
+    }
+
+    /// Takes the markers that are to be tried in this tick.
+    ///
+    /// - Parameter needsCall: whether an attempt for a partition would ask its leader. If it would
+    ///   not, since the topic is missing, all markers that are due are taken.
+    mutating func takeDue(at now: NIODeadline, needsCall: (Place) -> Bool) -> [Marker] {
+        var due: [Marker] = []
+        for place in Array(lines.keys) {
+            guard var line = lines.removeValue(forKey: place) else { continue }
+            let isLimited = line.count > Self.shortLineMax && needsCall(place)
+            for _ in 0..<(isLimited ? 1 : line.count) {
+                let one = line.removeFirst()
+                if one.time <= now { due.append(one.marker) } else { line.append(one) }
+            }
+            if !line.isEmpty { lines[place] = line }
+        }
+        return due
+    }
+
+    /// Takes the next markers of a partition in which one that had failed has ended.
+    mutating func takeAfterSuccess(in place: Place) -> [Marker] {
+        let next = (0..<2).compactMap { _ in lines[place]?.popFirst()?.marker }
+        if lines[place]?.isEmpty == true { lines[place] = nil }
+        return next
+    }
+}
