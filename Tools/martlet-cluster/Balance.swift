@@ -65,7 +65,8 @@ struct Balance: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "\(Words.count(stuck.count, "partition")) could not be moved",
-                    advice: "The others are balanced. Run this again when nothing is wrong there."
+                    // A round of only such moves ends the work, whatever the plan has behind them.
+                    advice: "Other moves may be left, too. Run this again when these can be made."
                 )
             }
             await Self.printEnd(isCopying, client)

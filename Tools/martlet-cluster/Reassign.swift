@@ -321,10 +321,10 @@ struct Reassign: ToolCommand {
         _ name: PartitionName,
         _ found: PartitionDescription
     ) -> ToolFailure {
+        // Not as advice: that is shown for only one failure, and the rest would read as success.
         ToolFailure(
             .refused,
-            "\(name) is on brokers \(Words.list(found.replicas))",
-            advice: "Somebody else has moved it."
+            "\(name) is on brokers \(Words.list(found.replicas)): somebody else has moved it"
         )
     }
 
