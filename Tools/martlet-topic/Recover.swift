@@ -165,7 +165,12 @@ struct Recover: ToolCommand {
                 try await Self.follow(partition, client)
             } catch let failure as ToolFailure {
                 // The others need not stay down because this one is slow.
-                Terminal.say("martlet topic: no longer waiting for '\(partition)'")
+                Terminal.say(
+                    """
+                    martlet topic: no longer waiting for '\(partition)'. No group is set back \
+                    there: stop the producers, and run the command again when it has a leader.
+                    """
+                )
                 return .failure(failure)
             }
             return .success(await setBack(partition))
