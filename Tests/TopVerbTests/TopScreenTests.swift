@@ -59,6 +59,34 @@ import Testing
         }
     }
 
+    @Test(arguments: [TopView.topics, TopView.groups])
+    func `an opened topic or group fits every terminal, too`(_ view: TopView) throws {
+        for (columns, rows) in [(1, 1), (7, 3), (40, 12), (80, 24), (200, 60)] {
+            var opened = state(view, columns, rows)
+            var data = try #require(opened.data)
+            let topic = try #require(data.topics?.rows.first)
+            let group = try #require(data.groups?.rows.first)
+            if view == .topics {
+                var partition = PartitionDetail(id: 0, replicas: [1, 2], inSync: [1])
+                (partition.logStart, partition.highWatermark) = (100, 190)
+                partition.positions = [GroupPosition(group: group.name, offset: 135)]
+                let listing = Listing(rows: [partition], total: 1)
+                data.topic = TopicDetail(summary: topic, partitions: listing, groups: [group])
+            } else {
+                let row = GroupPartition(topic: "orders", partition: 7, member: Self.hostile)
+                let listing = Listing(rows: [row], total: 1)
+                data.group = GroupDetail(summary: group, partitions: listing)
+            }
+            opened.opened = "any"
+            opened.take(.success(data))
+            let lines = TopScreen(opened, look: Look()).lines
+            #expect(lines.count == rows)
+            #expect(lines.allSatisfy { Piece($0).width <= columns && Piece($0).text == $0 })
+            let wanted = view == .topics ? "=A=" : "orders/7"
+            #expect(columns < 80 || lines.joined().contains(wanted), "\(lines)")
+        }
+    }
+
     @Test func `a long name leaves room for the numbers, and the rest is counted`() {
         let text = TopScreen(state(.overview, 80, 24), look: Look()).lines.joined(separator: "\n")
         #expect(text.contains(/t~ +3\b/) && text.contains("12,345"), "\(text)")

@@ -94,6 +94,41 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a transaction that no coordinator knows is aborted in place`() async throws {
+            var shape = ClusterShape()
+            shape.brokerSettings["transaction_topic_partitions"] = "1"
+            shape.brokerSettings["transaction_topic_replication_factor"] = "1"
+            try await TestCluster.run("txn-forgotten", shape) { cluster in
+                try await cluster.controllers[0].untilLogged("uses feature level ")
+                try await cluster.create("orders", partitions: 1)
+                let producer = try await cluster.openTransaction()
+                defer { producer.end() }
+                try await cluster.succeed("produce", "orders", input: "later\n")
+                _ = try await cluster.partitionsInSync("orders")
+                let states = try await cluster.partitionsInSync("__transaction_state")
+                let broker = cluster.broker(try #require(states.first).leader)
+                #expect(try await broker.stop() == .status(0))
+                let abort = "abort --partition orders/0 --yes"
+                let early = try await cluster.attempt("txn", "\(abort) --timeout 3")
+                #expect(!early.isSuccess, "the coordinator may come back: \(early.report)")
+                Places.remove(broker.dataDirectory)
+                try broker.start()
+                try await broker.waitUntilReady()
+                try await eventually("the coordinator begins again", within: .seconds(60)) {
+                    let order = "recover __transaction_state/0 --empty --yes"
+                    let emptied = try await cluster.attempt("topic", order)
+                    return emptied.isSuccess
+                }
+                #expect(try await cluster.succeed("consume", "orders -e") == "")
+                let done = try await cluster.succeed("txn", abort)
+                #expect(done == "aborted the transaction from offset 0 of orders/0 on\n")
+                try await eventually("readers go on", within: .seconds(30)) {
+                    let read = try await cluster.succeed("consume", "orders -e")
+                    return read == "later\n"
+                }
+            }
+        }
+
         @Test func `an abort that waits for a partition is not called refused`() async throws {
             var shape = ClusterShape()
             shape.brokerSettings["transaction_topic_partitions"] = "1"
