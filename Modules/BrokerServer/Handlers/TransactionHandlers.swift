@@ -101,16 +101,33 @@ enum TransactionHandlers {
                 id: transaction.producerId,
                 epoch: transaction.producerEpoch
             )
+            if !transaction.verifyOnly, let error = refusal(toAdd: topic, number, broker) {
+                pending.settle(place, error)
+                continue
+            }
+            let partitions: PartitionsByTopic = [topic: [number]]
+            let group = broker.newestGroup(of: partitions)
             let asked =
                 transaction.verifyOnly
                 ? TransactionRequest.verify(producer, topic: topic, partition: number)
-                : .add(producer, [topic: [number]], clientVersion: 2)
+                : .add(producer, partitions, clientVersion: 2, group: group)
             broker.coordinate(asked, of: transaction.transactionalId, for: request) { result in
                 let isOld = request.version < 5 && result.error == .transactionAbortable
                 pending.settle(place, isOld ? .invalidTransactionState : result.error)
             }
         }
         pending.started()
+    }
+
+    /// Why no transaction can have a partition; nil if one can.
+    private static func refusal(
+        toAdd topic: String,
+        _ partition: Int32,
+        _ broker: Broker
+    ) -> KafkaError? {
+        guard broker.metadata.version > 0 else { return .coordinatorNotAvailable }
+        guard broker.metadata.holds(topic, partition) else { return .unknownTopicOrPartition }
+        return topic == TopicName.transactionState.text ? .topicAuthorizationFailed : nil
     }
 
     private static func result(

@@ -106,6 +106,34 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the request of brokers adds only partitions that a transaction can have`()
+        async throws
+    {
+        let (broker, client) = try await start()
+        let producer = try await initialize(client)
+        typealias Transaction = AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction
+        var transaction = Transaction()
+        transaction.transactionalId = "payments"
+        transaction.producerId = producer.producerId
+        transaction.producerEpoch = producer.producerEpoch
+        transaction.topics = ["t", "absent", TopicName.transactionState.text].map { name in
+            var topic = Transaction.TopicOfTransaction()
+            (topic.name, topic.partitions) = (name, name == "t" ? [0, -1] : [0])
+            return topic
+        }
+        var request = AddPartitionsToTxnRequest()
+        request.transactions = [transaction]
+        typealias Response = AddPartitionsToTxnResponse
+        let answer = try await client.call(.addPartitionsToTxn, 4, request, Response.self)
+        let topics = try #require(answer.resultsByTransaction.first).topicResults
+        let codes = topics.flatMap { $0.resultsByPartition }.map(\.partitionErrorCode)
+        let unknown = KafkaError.unknownTopicOrPartition.rawValue
+        #expect(codes == [0, unknown, unknown, KafkaError.topicAuthorizationFailed.rawValue])
+        #expect(try await describe(client).topics.map(\.partitions) == [[0]])
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test(arguments: [1, 3])
     func `a transaction is begun, committed and complete`(shards: Int) async throws {
         let (broker, client) = try await start(shards: shards)
