@@ -151,6 +151,15 @@ enum ConsumerGroupHandlers {
             $0.offsetDelete($1, $2, answer: $3)
         } then: { (response: OffsetDeleteResponse) in
             var response = response
+            // The parts before this one may have deleted the last offsets, and with them the group.
+            // If there was no such group, the first part has said so.
+            let place = request.part?.place ?? 0
+            if place > 0, response.errorCode == KafkaError.groupIDNotFound.rawValue {
+                response.errorCode = 0
+                response.topics = body.topics.map {
+                    OffsetDeleteResponse.OffsetDeleteResponseTopic(withoutOffsets: $0, broker)
+                }
+            }
             // An error of the whole request comes without topics.
             if response.errorCode == 0 { response.topics += refused }
             request.answer { response.write(to: &$0, version: request.version) }
@@ -377,6 +386,23 @@ extension OffsetCommitResponse.OffsetCommitResponseTopic {
 }
 
 extension OffsetDeleteResponse.OffsetDeleteResponseTopic {
+    /// The answer where there is nothing to delete.
+    fileprivate init(
+        withoutOffsets topic: OffsetDeleteRequest.OffsetDeleteRequestTopic,
+        _ broker: Broker
+    ) {
+        self.init()
+        name = topic.name
+        partitions = topic.partitions.map { partition in
+            var one = OffsetDeleteResponsePartition()
+            one.partitionIndex = partition.partitionIndex
+            if !broker.metadata.holds(topic.name, partition.partitionIndex) {
+                one.errorCode = KafkaError.unknownTopicOrPartition.rawValue
+            }
+            return one
+        }
+    }
+
     fileprivate init(refusing topic: OffsetDeleteRequest.OffsetDeleteRequestTopic) {
         self.init()
         name = topic.name

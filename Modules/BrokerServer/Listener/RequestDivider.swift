@@ -234,6 +234,8 @@ extension RequestDivider {
     } join: { (whole: inout OffsetDeleteResponse, part) in
         whole.topics.add(part.topics, \.partitions, name: \.name)
         if whole.errorCode == 0 { whole.errorCode = part.errorCode }
+        // An error of the whole request comes without topics.
+        if whole.errorCode != 0 { whole.topics = [] }
     }
 
     static let leaveGroup = RequestDivider { (request: LeaveGroupRequest) in

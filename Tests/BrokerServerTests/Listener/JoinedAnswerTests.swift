@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Model
 import NIOCore
 import NIOEmbedded
 import Testing
@@ -26,6 +27,38 @@ import Testing
         var reader = KafkaReader(try divider.join(parts, version))
         let whole = try Response(reading: &reader, version: version)
         #expect(whole[keyPath: wait] == 700)
+    }
+
+    @Test func `a group whose last offset goes with the first part was found`() async throws {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        var find = FindCoordinatorRequest()
+        find.key = "g"
+        _ = try await client.call(.findCoordinator, 1, find, FindCoordinatorResponse.self)
+        await broker.waitForLeaders(of: TopicName.consumerOffsets.text)
+        let commit = OffsetCommitRequest.sample(1)
+        _ = try await client.call(.offsetCommit, 8, commit, OffsetCommitResponse.self)
+
+        typealias Topic = OffsetDeleteRequest.OffsetDeleteRequestTopic
+        var topic = Topic()
+        topic.name = "t"
+        topic.partitions = (Int32(0)..<1_500).map { number in
+            var partition = Topic.OffsetDeleteRequestPartition()
+            partition.partitionIndex = number
+            return partition
+        }
+        var request = OffsetDeleteRequest()
+        (request.groupId, request.topics) = ("g", [topic])
+        let first = try await client.call(.offsetDelete, 0, request, OffsetDeleteResponse.self)
+        let codes = first.topics.flatMap { $0.partitions }.map(\.errorCode)
+        #expect(first.errorCode == 0)
+        #expect(codes.count == 1_500 && codes.first == 0)
+        #expect(codes.last == KafkaError.unknownTopicOrPartition.rawValue)
+        let second = try await client.call(.offsetDelete, 0, request, OffsetDeleteResponse.self)
+        #expect(second.errorCode == KafkaError.groupIDNotFound.rawValue && second.topics.isEmpty)
+        await client.close()
+        try await broker.stop()
     }
 
     @Test func `a topic that is deleted while all are listed is left out`() throws {
