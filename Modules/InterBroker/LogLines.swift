@@ -164,8 +164,8 @@ public enum InterBrokerLogLines {
     }
 
     /// A connection could not be accepted, for example because there are no file descriptors left.
-    static func acceptFailed(_ error: any Error, _ logger: Logger) {
-        logger.error("Cannot accept an inter-broker connection: \(error)")
+    static func acceptFailed(_ reason: String, _ logger: Logger) {
+        logger.error("Cannot accept an inter-broker connection: \(reason)")
     }
 
     /// Only starts and stops of groups are logged at info: heartbeats would fill the journal.

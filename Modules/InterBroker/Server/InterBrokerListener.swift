@@ -71,7 +71,9 @@ public final class InterBrokerListener: Sendable {
             let acceptor = try ConnectionAcceptor(
                 descriptor,
                 take: { [shared, group] in Self.take($0, from: $1, shared, group) },
-                failed: { [shared] in InterBrokerLogLines.acceptFailed($0, shared.logger) }
+                failed: { [shared] in
+                    InterBrokerLogLines.acceptFailed(reason(of: $0), shared.logger)
+                }
             )
             server.withLock { $0 = acceptor }
         } catch {
