@@ -471,10 +471,6 @@ enum BrokerLogLines {
         logger.warning("The copy of the metadata on disk is out of date: \(reason)")
     }
 
-    static func topicCreated(_ topic: String, _ logger: Logger) {
-        logger.info("Topic \(topic) is created", metadata: ["MARTLET_TOPIC": "\(topic)"])
-    }
-
     static func topicNotCreated(_ topic: String, _ reason: String, _ logger: Logger) {
         logger.warning(
             "Topic \(topic) is not created: \(reason)",

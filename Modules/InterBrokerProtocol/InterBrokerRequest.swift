@@ -161,11 +161,6 @@ public struct Refusal: Error, Equatable, Sendable, CustomStringConvertible {
         message: "peer_tls.mode is on here: call with TLS"
     )
 
-    /// A required field is missing.
-    public static func missingField(_ name: String) -> Refusal {
-        Refusal("missing field: \(name)")
-    }
-
     /// A field has a value that is not allowed.
     public static func invalidField(_ name: String, _ message: String = "") -> Refusal {
         Refusal("invalid field: \(name)", message: message)

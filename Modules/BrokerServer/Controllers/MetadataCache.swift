@@ -317,11 +317,6 @@ extension MetadataCache {
         return (broker.isOnline || isHeardLeading(broker.id)) && broker.has(replica.directoryID)
     }
 
-    /// The replica that is to lead a group when nothing speaks against it.
-    func preferredLeader(of group: RaftGroupID) -> NodeID? {
-        cluster.partition(group)?.info.preferredLeader
-    }
-
     /// The newest report of a group's leader.
     func report(about group: RaftGroupID) -> LeaderReport? { leaders.leader(of: group) }
 
