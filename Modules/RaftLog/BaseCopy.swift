@@ -280,6 +280,7 @@ extension LogDirectory {
     ///
     /// - Parameters:
     ///   - skipsDamaged: whether to leave out what is damaged, because no other replica has it.
+    ///     A base that cannot be read as a whole is never left out: its batches may be whole.
     ///   - firstKept: records before it are deleted, so damage among them holds up no copy.
     ///   - completion: called on the reader's thread.
     public func readForCopy(
@@ -312,6 +313,10 @@ extension LogDirectory {
                     )
                 } catch {
                     switch error {
+                    // Damage to a whole base names its directory, and not one of its files.
+                    case .baseDamaged(let entry) where entry.path == reader.view.base?.directory:
+                        guard from < firstKept else { throw error }
+                        from = firstKept
                     case .entryDamaged(let entry) where skipsDamaged && entry.nextOffset > from,
                         .baseDamaged(let entry) where skipsDamaged && entry.nextOffset > from:
                         guard !entry.mayBeWhole else { throw error }

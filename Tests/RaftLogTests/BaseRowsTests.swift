@@ -127,6 +127,24 @@ import Testing
         #expect(try Harness(full.files).readRecords() == records)
     }
 
+    @Test(arguments: [true, false])
+    func `a new copy is not filled without a base that lacks its rows`(isFull: Bool) throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
+        try harness.close()
+        try harness.files.remove(path)
+        if isFull {
+            harness.files.setCapacity(0)
+        } else {
+            #expect(harness.files.flipBit(of: batches, at: 70 * 8))
+        }
+        let again = try Harness(harness.files)
+        #expect(again.groups[1001]?.baseDamage != nil)
+        #expect(throws: RaftLogError.self) {
+            try BaseCopyTests.piece(of: again, from: 0, below: 30, skipsDamaged: true)
+        }
+    }
+
     @Test func `rows that the disk refuses to read are made again`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
