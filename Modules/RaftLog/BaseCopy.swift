@@ -320,7 +320,7 @@ extension LogDirectory {
                     case .entryDamaged(let entry) where skipsDamaged && entry.nextOffset > from,
                         .baseDamaged(let entry) where skipsDamaged && entry.nextOffset > from:
                         guard !entry.mayBeWhole else { throw error }
-                        (from, lost) = (entry.nextOffset, entry)
+                        (from, lost) = (entry.nextOffset, lost?.joined(with: entry) ?? entry)
                     case .entryDamaged, .baseDamaged:
                         guard from < firstKept else { throw error }
                         from = firstKept
@@ -339,6 +339,20 @@ extension LogDirectory {
             }
         }
         read(group, until: { $0.written.nextOffset >= below }, checked, completion: completion)
+    }
+}
+
+extension DamagedEntry {
+    /// These entries together with the damaged ones that follow them.
+    fileprivate func joined(with next: DamagedEntry) -> DamagedEntry {
+        DamagedEntry(
+            index: index,
+            last: next.last,
+            baseOffset: baseOffset,
+            nextOffset: next.nextOffset,
+            path: path,
+            reason: reason
+        )
     }
 }
 

@@ -1,5 +1,6 @@
 import Disk
 import Model
+import RecordBatch
 import Testing
 
 @testable import RaftLog
@@ -65,6 +66,20 @@ import Testing
         #expect(try harness.readRecords() == all)
         #expect(try harness.clean() != nil)
         #expect(try harness.readRecords() == CleaningTests.cleaned(all))
+    }
+
+    @Test func `all damaged batches that a copy leaves out are named`() throws {
+        let harness = try CleaningTests.fill()
+        _ = try harness.clean()
+        let path = try #require(try CleaningTests.baseFiles(harness).first { $0.hasSuffix(".log") })
+        let bytes = try #require(harness.files.contents(of: path))
+        // Batches have fewer than 150 bytes, so this hits at least the first three.
+        let damaged: [UInt8] = bytes.prefix(300).map { ~$0 } + bytes.dropFirst(300)
+        #expect(harness.files.replaceContents(of: path, with: damaged))
+        let piece = try BaseCopyTests.piece(of: harness, from: 0, below: 30, skipsDamaged: true)
+        let lost = try #require(piece.lost)
+        #expect(lost.baseOffset == 0 && lost.nextOffset >= 6)
+        #expect(RecordBatchHeader(piece.bytes)?.baseOffset == lost.nextOffset)
     }
 
     @Test func `a damaged batch goes when all of its records are deleted`() throws {
