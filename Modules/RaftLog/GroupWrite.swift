@@ -66,11 +66,6 @@ public struct GroupWrite: Sendable {
         self.install = install
         self.store = store
     }
-
-    /// Whether there is nothing to write.
-    public var isEmpty: Bool { hardState == nil && controls.isEmpty && entries.isEmpty }
-    /// The number of entries.
-    public var entryCount: Int { entries.count }
 }
 
 /// A leader's snapshot on its way to a file.

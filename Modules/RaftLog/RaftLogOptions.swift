@@ -68,15 +68,6 @@ public struct RaftLogOptions: Sendable {
     /// The defaults of a broker.
     public init() {}
 
-    /// The defaults of a controller: 8 MiB × 2.
-    public static var controller: RaftLogOptions {
-        var options = RaftLogOptions()
-        options.walFileBytes = 8 << 20
-        options.walFilesMax = 2
-        options.segmentBacklogBytesMax = 4 << 20
-        return options
-    }
-
     /// Lets cleaned records be written as long as the daemon does not warn of its disk.
     ///
     /// The last percent stays free in any case. Files that are kept for new segments go well
