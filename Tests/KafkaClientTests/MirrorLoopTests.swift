@@ -285,6 +285,15 @@ extension MirrorLoop {
         }
     }
 
+    @Test func `a mirror says when a cluster answers again`() async throws {
+        try await withMirror(deadline: .seconds(1)) { there, _, lines in
+            await there.with { $0.mischief = { _, _ in .drop } }
+            try await wait { lines.count("it goes on as soon as possible") >= 1 }
+            await there.with { $0.mischief = { _, _ in .none } }
+            try await wait { lines.count("both clusters answer again") >= 1 }
+        }
+    }
+
     @Test func `offsets of groups are copied while a leader is waited for`() async throws {
         try await withMirror(deadline: .minutes(2)) { there, here, _ in
             let asked = await there.with { state in

@@ -97,12 +97,14 @@ struct MirrorLoop {
                 if isPassing, endsWhenCopied { throw failure.error }
                 handle(failure)
                 found = try await lookAgain()
+                tellOfReturn(after: failure.error)
             } catch let error as KafkaClientError where !endsWhenCopied && error.isPassing {
                 say("martlet mirror: \(error); it goes on as soon as possible")
                 if case .refused(.leaderNotAvailable, _) = error {
                     topics.hasWaitedForLeaders = true
                 }
                 found = try await lookAgain()
+                tellOfReturn(after: error)
             }
         }
         _ = await tellOfNotCopied(found, except: told)
@@ -144,6 +146,13 @@ struct MirrorLoop {
             return say("martlet mirror: \(partition): \(failure.error); it tries once more")
         }
         topics.leaveOut(partition, after: failure.error)
+    }
+
+    /// Else the last line of a mirror that works again would be its failure.
+    private func tellOfReturn(after error: KafkaClientError) {
+        var wasAway = error.isUnreachable
+        if case .login = error { wasAway = true }
+        if wasAway { say("martlet mirror: both clusters answer again") }
     }
 
     /// Looks until both clusters answer and there is something to copy; once, if it is to end.
