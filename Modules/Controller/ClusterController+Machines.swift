@@ -255,7 +255,8 @@ extension ClusterController {
         return TroubleReport(
             what: "the disk of controller \(id) is \(disk == .full ? "full" : "nearly full")",
             advice: "Free room on the disk of its data directory, or enlarge it (see df and "
-                + "df -i). When most controllers have none left, topics and brokers cannot change."
+                + "df -i). When most controllers have none left, topics, users and rights cannot "
+                + "change, and a broker that is restarted refuses new idempotent producers."
         )
     }
 
