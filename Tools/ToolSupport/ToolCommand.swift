@@ -187,7 +187,10 @@ extension KafkaClientError {
             --bootstrap or MARTLET_BOOTSTRAP, that file is read only if you add --context NAME.
             """
         case .login:
-            "User, password and mechanism stand in ~/.config/martlet/client.yaml: man martlet"
+            """
+            User, password and mechanism, or a token_file, stand in \
+            ~/.config/martlet/client.yaml: man martlet
+            """
         case .refused(.topicAuthorizationFailed, _), .refused(.groupAuthorizationFailed, _),
             .refused(.clusterAuthorizationFailed, _):
             "An administrator can ask which rule decides: "
