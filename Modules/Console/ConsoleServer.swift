@@ -88,11 +88,6 @@ public final class ConsoleServer: Sendable {
         return keep(try await bootstrap(tls, clients).bind(to: socket).get(), address)
     }
 
-    /// Listens on a socket that the service manager has passed in.
-    public func adopt(descriptor: NIOBSDSocket.Handle, address: Address) async throws -> Address {
-        keep(try await bootstrap(nil, .none).withBoundSocket(descriptor).get(), address)
-    }
-
     /// Stops listening; open connections end with their request.
     public func close() async {
         let channel = listener.withLock { listener in

@@ -73,9 +73,6 @@ final class BrokerConnection: ChannelInboundHandler {
     /// and does not.
     var wasLeftAlone: Bool { !versions.isEmpty && !hasAnswered && options.login == nil }
 
-    /// How many requests have no answer yet.
-    var inFlight: Int { awaited.count }
-
     /// The correlation id of a fetch whose answer has come in part.
     var arrivingFetch: Int32? {
         guard received.readableBytes > 0, let first = awaited.first else { return nil }

@@ -83,11 +83,6 @@ extension ClusterMetadata {
     /// The topic with this id.
     public func topic(_ id: TopicID) -> TopicInfo? { namesByTopicID[id].flatMap { topic($0) } }
 
-    /// A partition by topic and number.
-    public func partition(_ partition: TopicPartition) -> PartitionInfo? {
-        topic(partition.topic)?.partition(partition.partition)
-    }
-
     /// The partition that a Raft group holds.
     public func partition(_ group: RaftGroupID) -> HostedPartition? {
         guard let name = partitionsByGroup[group], let topic = topic(name.topic),

@@ -42,13 +42,6 @@ public final class HistogramMetric: TimerHandler, RecorderHandler, Sendable {
     /// Counts one size; negative ones count as zero.
     public func observe(_ size: Int) { count(UInt64(max(0, size))) }
 
-    /// Counts the time that a body takes.
-    public func time<T, E: Error>(_ body: () throws(E) -> T) throws(E) -> T {
-        let start = ContinuousClock.now
-        defer { observe(start.duration(to: .now)) }
-        return try body()
-    }
-
     /// Counts one duration, as CoreMetrics asks for it.
     public func recordNanoseconds(_ duration: Int64) { count(UInt64(max(0, duration))) }
 

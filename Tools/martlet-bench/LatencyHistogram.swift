@@ -7,26 +7,13 @@ struct LatencyHistogram {
     private(set) var count: UInt64 = 0
     /// The longest.
     private(set) var longest: UInt64 = 0
-    private var sum: UInt64 = 0
 
     /// Counts a duration.
     mutating func add(nanoseconds: UInt64) {
         counts[Self.bucket(nanoseconds)] += 1
         count += 1
-        sum &+= nanoseconds
         longest = max(longest, nanoseconds)
     }
-
-    /// Adds what another one counted.
-    mutating func add(_ other: LatencyHistogram) {
-        for place in counts.indices { counts[place] += other.counts[place] }
-        count += other.count
-        sum &+= other.sum
-        longest = max(longest, other.longest)
-    }
-
-    /// The mean.
-    var mean: UInt64 { count == 0 ? 0 : sum / count }
 
     /// The duration that the given share of all does not exceed; 0 if there are none.
     func percentile(_ share: Double) -> UInt64 {
