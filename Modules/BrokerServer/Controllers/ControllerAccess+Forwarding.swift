@@ -9,8 +9,30 @@ extension ControllerAccess {
     /// controller. So a broker sends one of them at a time, from its first shard.
     ///
     /// - Parameter time: how long it may wait for its turn and for a leader; with zero it waits
-    ///   only for its turn.
+    ///   only for its turn. After a part of a long request has got no answer, the next one has only
+    ///   what is left of that time since the request came, and is not sent if nothing is.
     func forward<Order: InterBrokerRequest>(
+        _ order: Order,
+        of request: KafkaRequest,
+        waiting time: TimeAmount,
+        completion: @escaping (Result<Order.Response, Refusal>) -> Void
+    ) {
+        let whole = request.part?.whole
+        var rest = time
+        if let refusal = whole?.unanswered {
+            rest = time - (NIODeadline.now() - request.arrival)
+            guard rest > .zero else { return completion(.failure(refusal)) }
+        }
+        send(order, of: request, waiting: rest) { result in
+            whole?.unanswered = nil
+            if case .failure(let refusal) = result, refusal.clientError == .requestTimedOut {
+                whole?.unanswered = refusal
+            }
+            completion(result)
+        }
+    }
+
+    private func send<Order: InterBrokerRequest>(
         _ order: Order,
         of request: KafkaRequest,
         waiting time: TimeAmount,

@@ -1,4 +1,5 @@
 import DequeModule
+import InterBrokerProtocol
 import KafkaProtocol
 import NIOCore
 
@@ -191,6 +192,8 @@ final class LongRequest {
     private var isEnded = false
     /// Whether a part has lacked a leader: the whole request counts as one vain search.
     var isVainSearch = false
+    /// Why the last part that was for the controllers got no answer; nil if it got one.
+    var unanswered: Refusal?
 
     init(
         _ request: KafkaRequest,

@@ -91,6 +91,26 @@ import Testing
         try await broker.stop()
     }
 
+    @Test(arguments: [false, true])
+    func `a long request ends in time without controllers`(hasTime: Bool) async throws {
+        let broker = try await TestBroker.start()
+        try await broker.reference.run { $0.played.isAway = true }
+        var request = CreateTopicsRequest()
+        request.timeoutMs = hasTime ? 30_000 : 0
+        request.topics = (0..<1_200).map { number in
+            var topic = CreateTopicsRequest.CreatableTopic()
+            (topic.name, topic.numPartitions, topic.replicationFactor) = ("t\(number)", 1, 1)
+            return topic
+        }
+        let client = try await broker.client()
+        let answer = try await client.call(.createTopics, 7, request, CreateTopicsResponse.self)
+        let timedOut = KafkaError.requestTimedOut.rawValue
+        #expect(answer.topics.filter { $0.errorCode == timedOut }.count == 1_200)
+        let askers = try await broker.reference.run { $0.played.askers }
+        #expect(askers.filter { $0 != nil }.count == (hasTime ? 12 : 1))
+        try await broker.stop()
+    }
+
     @Test func `a broker whose stream has ended is not named as the controller`() async throws {
         let broker = try await TestBroker.start(shards: 1)
         let client = try await broker.client()

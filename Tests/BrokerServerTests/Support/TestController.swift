@@ -53,6 +53,8 @@ final class TestController: ControllerAccess {
     private var wasHandingOver = false
     /// Whether the partitions of new topics are started.
     var startsTopics = true
+    /// Whether nothing is answered.
+    var isAway = false
 
     /// Begins with what controllers knew before; nil for a new cluster.
     init(_ known: ClusterMetadata?) { cluster = known ?? ClusterMetadata() }
@@ -117,6 +119,7 @@ final class TestController: ControllerAccess {
         completion: @escaping (Result<Request.Response, Refusal>) -> Void
     ) {
         askers.append(requester)
+        if isAway { return completion(.failure(Refusal("no controller leader answers"))) }
         if handsOver, let refusal = Self.notController(request) as? Request.Response {
             wasHandingOver.toggle()
             if wasHandingOver { return completion(.success(refusal)) }
