@@ -147,7 +147,8 @@ extension BrokerDaemon {
     /// Why the daemon ends when a data directory besides the first one has failed: unlike after a
     /// failure of the first one, systemd starts it again.
     private static func failure(of path: String, _ error: any Error) -> String {
-        "the data directory \(path) failed, and the next start goes on without it: \(error)"
+        "the data directory \(path) failed, and the next start goes on without it; the one after "
+            + "that tries it again: \(error)"
     }
 
     /// Refuses a data directory of another broker, which may run there and vote with its replicas.

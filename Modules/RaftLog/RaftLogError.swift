@@ -207,8 +207,8 @@ extension RaftLogError: CustomStringConvertible {
         case .readRefused(let error, let consent):
             """
             \(error); nothing was given up: start again when the disk works. If that place is bad \
-            for ever, create the empty file \(consent): then the next start counts what it cannot \
-            read as lost
+            for ever, create the empty file \(consent): then the next start that uses this \
+            directory counts what it cannot read as lost
             """
         case .roomUnknown(let path):
             """
