@@ -78,6 +78,7 @@ extension MirrorLoop {
             )
             let short = Duration.milliseconds(20)
             loop.pauses = MirrorLoop.Pauses(look: short, group: short, retry: short)
+            loop.pauses.silence = .milliseconds(200)
             loop.say = { line in lines.all.withLock { $0.append(line) } }
             try await loop.run()
         }
@@ -291,6 +292,23 @@ extension MirrorLoop {
             try await wait { lines.count("it goes on as soon as possible") >= 1 }
             await there.with { $0.mischief = { _, _ in .none } }
             try await wait { lines.count("both clusters answer again") >= 1 }
+        }
+    }
+
+    @Test func `a mirror says when its records are not confirmed`() async throws {
+        try await withMirror { there, here, lines in
+            await here.with { state in
+                state.mischief = { api, _ in
+                    api == .produce ? .refuse(.notLeaderOrFollower) : .none
+                }
+            }
+            let writer = ClusterClient(bootstrap: [there.address], options: ClientOptions())
+            let (waits, returns) = (lines.count("confirms none"), lines.count("records again"))
+            try await ClusterClientTests.send(["c"], over: writer)
+            await writer.close()
+            try await wait { lines.count("confirms none") > waits }
+            await here.with { $0.mischief = { _, _ in .none } }
+            try await wait { lines.count("records again") > returns }
         }
     }
 

@@ -58,6 +58,8 @@ final class CopySession: Sendable {
     var hasLostRecords: Bool { copying.hasLostRecords }
     /// How many records were written, as far as the brokers have confirmed.
     var recordCount: Int { copying.recordCount }
+    /// Whether records are on their way that the brokers have not confirmed.
+    var isWriting: Bool { copying.isWriting }
     /// How many records were in the copy already, behind the positions at the start.
     var foundCount: Int { copying.foundCount }
     /// How far each partition is.
@@ -150,6 +152,7 @@ private final class Copying: Sendable {
         state.withLock { state in state.partitions.values.contains { $0.progress.hasLostRecords } }
     }
     var recordCount: Int { state.withLock { $0.recordCount } }
+    var isWriting: Bool { state.withLock { $0.bytesInFlight > 0 } }
     var foundCount: Int { state.withLock { $0.partitions.values.reduce(0) { $0 + $1.foundCount } } }
     var progress: [PartitionName: CopyProgress] {
         state.withLock { $0.partitions.mapValues(\.progress) }

@@ -11,5 +11,7 @@ extension MirrorLoop {
         var word = Duration.seconds(60)
         /// After a failure.
         var retry = Duration.seconds(2)
+        /// Until it says that the cluster here confirms no records.
+        var silence = Duration.seconds(10)
     }
 }

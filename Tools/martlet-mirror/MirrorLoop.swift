@@ -148,13 +148,6 @@ struct MirrorLoop {
         topics.leaveOut(partition, after: failure.error)
     }
 
-    /// Else the last line of a mirror that works again would be its failure.
-    private func tellOfReturn(after error: KafkaClientError) {
-        var wasAway = error.isUnreachable
-        if case .login = error { wasAway = true }
-        if wasAway { say("martlet mirror: both clusters answer again") }
-    }
-
     /// Looks until both clusters answer and there is something to copy; once, if it is to end.
     private mutating func lookAgain() async throws -> MirroredTopics.Found {
         while true {
@@ -186,6 +179,8 @@ struct MirrorLoop {
         await topics.forgetOthers(than: found)
         var ends = try await source.everyOffset(of: found.partitions, at: .latest)
         let session = try await prepare(found)
+        let watch = watchTarget(of: session)
+        defer { watch.cancel() }
         // Transactions that began during the run are not waited for: they have replaced nothing.
         if extraPasses > 0 {
             ends.merge(await source.lastStableOffsets(of: found.partitions)) { $1 }
