@@ -42,9 +42,7 @@ public final class ActivatorDaemon: Sendable {
             hasDataDirectory: false
         )
         switch arguments.action {
-        case .show(let text):
-            print(text)
-            return .success
+        case .show(let text): return DaemonMain.show(text, of: name)
         case .refuse(let text):
             StandardErrorSink.writePlain(text + "\n")
             return .usage

@@ -42,6 +42,15 @@ extension DaemonSettings {
 
 /// What the `main` of both daemons does, from the command line to the exit status.
 public enum DaemonMain {
+    /// Prints a program's help or version; it is a failure if that cannot be written.
+    public static func show(_ text: String, of name: String) -> ExitStatus {
+        print(text)
+        if fflush(nil) == 0 || errno == EPIPE { return .success }
+        let reason = String(cString: strerror(errno))
+        StandardErrorSink.writePlain("\(name): cannot write: \(reason)\n")
+        return .failure
+    }
+
     /// Does what the command line asks for and returns the status to exit with.
     ///
     /// - Parameters:
@@ -65,12 +74,7 @@ public enum DaemonMain {
             version: Release.version
         )
         switch arguments.action {
-        case .show(let text):
-            print(text)
-            if fflush(nil) == 0 || errno == EPIPE { return .success }
-            let reason = String(cString: strerror(errno))
-            StandardErrorSink.writePlain("\(name): cannot write: \(reason)\n")
-            return .failure
+        case .show(let text): return show(text, of: name)
         case .refuse(let text):
             StandardErrorSink.writePlain(text + "\n")
             return .usage
