@@ -317,9 +317,11 @@ final class TopicRestore: Sendable {
             if let failure = state.withLock({ $0.failure }) { throw failure }
             await producer.close()
         } catch {
+            // A producer that has failed is closed: that is not the reason. Nor is it that batches
+            // under way fail by the closing here.
+            let failure = state.withLock { $0.failure }
             await producer.close()
-            // A producer that has failed is closed: that is not the reason.
-            if let failure = state.withLock({ $0.failure }) { throw failure }
+            if let failure { throw failure }
             throw error
         }
     }

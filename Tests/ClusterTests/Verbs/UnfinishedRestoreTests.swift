@@ -1,7 +1,10 @@
 import Backup
 import ClusterHarness
 import KafkaClient
+import Model
 import Testing
+
+@testable import RestoreVerb
 
 extension ClusterTests {
     @Suite("What a restore says of the work that it leaves")
@@ -51,6 +54,22 @@ extension ClusterTests {
             try await run("restore-not-begun") { cluster in
                 let restore = try await cluster.attempt("restore", "files --replication-factor 3")
                 #expect(restore.errors.contains("still to be restored: b\n"), "\(restore.report)")
+            }
+        }
+
+        @Test func `a file that fails midway is named as the reason`() async throws {
+            try await run("restore-bad-file") { cluster in
+                let folder = BackupFolder("\(cluster.directory)/files")
+                var saved = try #require(try folder.manifest().topics.first { $0.name == "a" })
+                // This is found at the end of the file, while its batches are under way.
+                saved.partitions[0].files[0].checksum ^= 1
+                let addresses = [Address(cluster.bootstrap)].compactMap(\.self)
+                let client = ClusterClient(bootstrap: addresses)
+                let restore = TopicRestore(saved, commits: [], as: "r", from: folder, to: client)
+                await #expect(throws: BackupError.self) {
+                    try await restore.perform(replicationFactor: nil)
+                }
+                await client.close()
             }
         }
 
