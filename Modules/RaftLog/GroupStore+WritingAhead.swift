@@ -55,11 +55,13 @@ extension GroupStore {
         var moved = entry
         moved.place = nil
         let path = SegmentPath.of(directory, place.first, "log")
-        var bytes = try writer.context.files.readIfThere(
-            path,
-            entry.row.length,
-            at: entry.row.position
-        )
+        let (files, row) = (writer.context.files, entry.row)
+        var bytes = try files.readIfThere(path, row.length, at: row.position)
+        // One failure may be chance, and the next checkpoint cuts off the old place.
+        if Checksum.crc(bytes) != row.payloadCRC {
+            try? files.open(path, .read).forgetCached(row.length, at: row.position)
+            bytes = try files.readIfThere(path, row.length, at: row.position)
+        }
         // Then this batch is damaged, and nothing else.
         bytes += [UInt8](repeating: 0, count: entry.row.length - bytes.count)
         if Checksum.crc(bytes) != entry.row.payloadCRC { moved.row.flags.insert(.damaged) }

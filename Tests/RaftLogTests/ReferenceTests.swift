@@ -207,6 +207,26 @@ import Testing
         #expect(try again.readAll(found).count == 3)
     }
 
+    @Test func `a batch that moves to a new segment survives one failed read`() throws {
+        let harness = try Harness(options: Self.options)
+        let log = try harness.create(1001, isAlone: true)
+        try harness.append(log, term: 1, [makeBatch(bytes: 3000)])
+        #expect(try harness.readAll(log).count == 1)
+        let rows = try #require(segmentFiles(harness.files, "entries").first)
+        let batches = try #require(segmentFiles(harness.files).first)
+        // The next batch is written ahead, and then its row finds no place in that segment.
+        harness.files.breakSector(of: rows, at: 0)
+        harness.files.failRead(path: batches)
+        for seed in UInt64(1)..<3 {
+            try harness.append(log, term: 1, [makeBatch(bytes: 3000, seed: seed)])
+        }
+        let next = try #require(segmentFiles(harness.files).first { $0 != batches })
+        let moved = try #require(harness.files.contents(of: next)).prefix(3000)
+        let hasContent = moved.contains { $0 != 0 }
+        #expect(hasContent)
+        #expect(harness.failure.value == nil)
+    }
+
     @Test func `a bad sector at the end of a segment's rows costs no batch in any start`() throws {
         let harness = try Harness(options: Self.options)
         let log = try harness.create(1001, isAlone: true)
