@@ -235,7 +235,8 @@ final class Cleaning: @unchecked Sendable {
             from: index,
             through: last,
             maxBytes: Self.sliceBytes,
-            keepsDamaged: isOnlyCopy
+            keepsDamaged: isOnlyCopy,
+            firstKept: cleaner.firstOffset
         )
         let enough = cleaner.bytesUnpacked + Self.sliceUnpackedBytes
         passedOver.formUnion(batches.filter(\.isDamaged).map(\.row.baseOffset))
@@ -296,7 +297,8 @@ final class Cleaning: @unchecked Sendable {
             from: index,
             through: last,
             maxBytes: Self.sliceBytes,
-            keepsDamaged: isOnlyCopy
+            keepsDamaged: isOnlyCopy,
+            firstKept: cleaner.firstOffset
         )
         let enough = cleaner.bytesUnpacked + Self.sliceUnpackedBytes
         var rest = batches[...]

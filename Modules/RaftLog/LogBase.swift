@@ -268,14 +268,17 @@ extension SegmentReader {
     /// Whole batches among the entries from `index` on, of one segment and of about `maxBytes`
     /// together, and the entry behind them.
     ///
-    /// - Parameter keepsDamaged: whether damaged ones are given as they are. Never if the disk
-    ///   refuses to read them: that may pass, and then they are whole.
+    /// - Parameters:
+    ///   - keepsDamaged: whether damaged ones are given as they are. Never if the disk refuses to
+    ///     read them: that may pass, and then they are whole. Nor if whole ones only lack rows.
+    ///   - firstKept: records before it are deleted, so nothing is kept for their sake.
     /// - Throws: `entryDamaged` for one that cannot be read.
     func wholeBatches(
         from index: LogIndex,
         through last: LogIndex,
         maxBytes: Int,
-        keepsDamaged: Bool
+        keepsDamaged: Bool,
+        firstKept: Offset
     ) throws(RaftLogError) -> (batches: [StoredBatch], next: LogIndex) {
         guard let span = view.span(holding: index) else { throw .outOfRange }
         var (chosen, size, next): ([EntryRow], Int, LogIndex) = ([], 0, index)
@@ -289,6 +292,9 @@ extension SegmentReader {
         }
         for row in rows {
             if row.flags.contains(.lost), !isLostForEver(row, in: span) {
+                throw lost(row, in: span)
+            }
+            if row.nextOffset > firstKept, try hidesWholeBatch(row, in: span) {
                 throw lost(row, in: span)
             }
             if row.isBatch {
@@ -340,6 +346,28 @@ extension SegmentReader {
             EntryRow(verifying: $0, group: view.identity.group, index: row.index)
         }
         return found?.flags.contains(.lost) ?? true
+    }
+
+    /// Whether a row is the last one of a gap that cannot be made again, and a batch of that gap is
+    /// whole on the disk.
+    ///
+    /// - Throws: if the disk refuses a read.
+    func hidesWholeBatch(_ row: EntryRow, in span: GroupView.Span) throws(RaftLogError) -> Bool {
+        guard row.flags.contains(.lost), row.isBatch else { return false }
+        return try strictly(files.store) { files throws(RaftLogError) -> Bool in
+            let reader = through(files)
+            // A row that is stored as lost stands for a frame that was lost.
+            guard try reader.stored(from: row.index, count: 1, in: span)[0] == nil else {
+                return false
+            }
+            var position = row.position
+            while let batch = reader.batch(at: position, in: span) {
+                guard batch.baseOffset < row.nextOffset else { return false }
+                if batch.baseOffset >= row.baseOffset, batch.hasRightChecksum { return true }
+                position += UInt64(batch.count)
+            }
+            return false
+        }
     }
 
     /// What there is of a damaged batch; nil if the disk refuses to read it.

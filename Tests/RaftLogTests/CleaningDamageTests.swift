@@ -82,6 +82,21 @@ import Testing
         #expect(RecordBatchHeader(piece.bytes)?.baseOffset == lost.nextOffset)
     }
 
+    @Test func `whole batches without rows stay until their records are deleted`() throws {
+        let harness = try CleaningTests.fill()
+        let path = try Self.damage(harness)
+        // With two damaged batches the rows cannot be made again. The first batch is whole.
+        let size = try #require(harness.files.contents(of: path)).count
+        #expect(harness.files.flipBit(of: path, at: (size - 3) * 8))
+        let rows = String(path.dropLast("log".count)) + "entries"
+        let header = Array(try #require(harness.files.contents(of: rows))[..<SegmentHeader.bytes])
+        #expect(harness.files.replaceContents(of: rows, with: header))
+        #expect(throws: RaftLogError.self) { try Self.clean(harness, by: Cleaner(from: 0)) }
+        #expect(harness.files.contents(of: path)?.count == size)
+        try Self.clean(harness, by: Cleaner(from: 6))
+        #expect(harness.groups[1001]?.entriesStartOffset == 30)
+    }
+
     @Test func `a damaged batch goes when all of its records are deleted`() throws {
         let harness = try CleaningTests.fill()
         let log = try #require(harness.groups[1001])
