@@ -281,6 +281,7 @@ extension LogDirectory {
     /// - Parameters:
     ///   - skipsDamaged: whether to leave out what is damaged, because no other replica has it.
     ///     A base that cannot be read as a whole is never left out: its batches may be whole.
+    ///     Nor are whole batches that only lack their rows.
     ///   - firstKept: records before it are deleted, so damage among them holds up no copy.
     ///   - completion: called on the reader's thread.
     public func readForCopy(
@@ -320,6 +321,9 @@ extension LogDirectory {
                     case .entryDamaged(let entry) where skipsDamaged && entry.nextOffset > from,
                         .baseDamaged(let entry) where skipsDamaged && entry.nextOffset > from:
                         guard !entry.mayBeWhole else { throw error }
+                        if entry.nextOffset > firstKept, try reader.hidesWholeBatch(behind: error) {
+                            throw error
+                        }
                         (from, lost) = (entry.nextOffset, lost?.joined(with: entry) ?? entry)
                     case .entryDamaged, .baseDamaged:
                         guard from < firstKept else { throw error }
@@ -339,6 +343,24 @@ extension LogDirectory {
             }
         }
         read(group, until: { $0.written.nextOffset >= below }, checked, completion: completion)
+    }
+}
+
+extension SegmentReader {
+    /// Whether some of the batches that an error calls damaged are whole, and only lack their rows.
+    fileprivate func hidesWholeBatch(behind error: RaftLogError) throws(RaftLogError) -> Bool {
+        var reader = self
+        let last: LogIndex
+        switch error {
+        case .entryDamaged(let entry): last = entry.last
+        case .baseDamaged(let entry):
+            guard let base = view.base else { return false }
+            reader.view = base.view
+            last = entry.last
+        default: return false
+        }
+        guard let span = reader.view.span(holding: last) else { return false }
+        return try reader.hidesWholeBatch(reader.row(at: last), in: span)
     }
 }
 

@@ -145,6 +145,19 @@ import Testing
         }
     }
 
+    @Test func `whole batches without rows are left out by no copy and no cleaning`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
+        let size = try #require(harness.files.contents(of: batches)).count
+        #expect(harness.files.flipBit(of: batches, at: (size - 3) * 8))
+        Self.damage(rows: 6..<Self.rowCount, of: path, in: harness)
+        #expect(throws: RaftLogError.self) {
+            try BaseCopyTests.piece(of: harness, from: 20, below: 30, skipsDamaged: true)
+        }
+        try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
+        #expect(throws: RaftLogError.self) { try harness.clean() }
+    }
+
     @Test func `rows that the disk refuses to read are made again`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
