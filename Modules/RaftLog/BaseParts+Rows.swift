@@ -82,7 +82,8 @@ extension Recovery {
         let (start, identity) = (folded.state.start, folded.state.identity)
         var base = try LogBase.load(before: start, identity, in: store.directory, files)
         let parts = BaseParts(directory: base.directory, identity: identity, files: files)
-        if folded.isSoleVoter, parts.mayLackRows(of: base) {
+        // Learners are no help: they wait for this base.
+        if folded.state.hasNoOtherVoter, parts.mayLackRows(of: base) {
             var lacksRoom = false
             store.restoredFiles = try parts.restoreRows(
                 upTo: start.nextOffset,

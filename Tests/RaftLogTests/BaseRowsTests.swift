@@ -113,6 +113,18 @@ import Testing
         #expect(again.groups[1001]?.baseDamage != nil && again.files.contents(of: path) == nil)
     }
 
+    @Test func `missing rows are written again while a new copy waits for them`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let log = try #require(harness.groups[1001])
+        let records = try harness.readRecords()
+        let learner = NodeID(owner: 2, incarnation: 1)
+        let members = ConfState(voters: [log.identity.node], learners: [learner])
+        try harness.submit([log.prepare(configuration: members, at: log.lastIndex)])
+        try harness.close()
+        try harness.files.remove(path)
+        #expect(try Harness(harness.files).readRecords() == records)
+    }
+
     @Test func `records whose rows find no room are not called lost`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         let records = try harness.readRecords()
