@@ -244,7 +244,7 @@ final class Segment {
         for place in span.indices {
             var row = span[place].row
             if row.flags.contains(.side) {
-                row.position = try writeSide(span[place].payload, context)
+                try writeSide(span[place].payload, of: &row, context)
             } else {
                 // An entry without payload remembers where the batches end.
                 row.position = start + UInt64(context.batches.byteCount)
@@ -318,13 +318,13 @@ final class Segment {
 
     private func writeSide(
         _ payload: Payload,
+        of row: inout EntryRow,
         _ context: SegmentContext
-    ) throws(DiskError) -> UInt64 {
+    ) throws(DiskError) {
         let file = try openSide(context)
-        let position = sideBytes
-        try file.write(payload.copyBytes(), at: position)
-        sideBytes += UInt64(payload.count)
-        return position
+        let copy = RowCopy.make(of: &row, at: sideBytes, group: context.header.group)
+        try file.write(copy + payload.copyBytes(), at: sideBytes)
+        sideBytes = row.position + UInt64(payload.count)
     }
 
     /// Writes a payload again: a batch in the place that its row names, any other one at the end of
@@ -343,9 +343,9 @@ final class Segment {
             return
         }
         let file = try openSide(context)
-        try file.overwrite(payload, at: sideBytes)
-        row.position = sideBytes
-        sideBytes += UInt64(payload.count)
+        let copy = RowCopy.make(of: &row, at: sideBytes, group: context.header.group)
+        try file.overwrite(copy + payload, at: sideBytes)
+        sideBytes = row.position + UInt64(payload.count)
     }
 
     /// The file of the rows, as it is.

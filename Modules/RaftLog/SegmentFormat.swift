@@ -4,7 +4,7 @@ import Model
 ///
 /// - Shape: `FIRST.log` holds record batches end to end and nothing else; `FIRST.entries` a header
 ///   of 128 bytes and a row of 64 bytes per entry; `FIRST.side` a header and the payloads that are
-///   no batches. FIRST is the first entry's index in 20 decimal digits.
+///   no batches, each behind a ``RowCopy``. FIRST is the first entry's index in 20 decimal digits.
 ///   Header: magic 8, version 4, header bytes 4, cluster 16, group 8, topic 16, partition 4,
 ///   zero 4, place before the first entry (index 8, term 8, chain 8, next offset 8), zero, CRC-32C
 ///   in the last 4.

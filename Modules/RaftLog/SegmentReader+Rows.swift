@@ -6,7 +6,8 @@ import RecordBatch
 
 /// Reads rows, and makes damaged ones again.
 ///
-/// Everything in a row also stands elsewhere: in its batch, and in the rows before and after it.
+/// Everything in a row also stands elsewhere: in its batch or its ``RowCopy``, and in the rows
+/// before and after it.
 /// The running hash shows whether the new row is the one that was written.
 extension SegmentReader {
     /// Verified rows from `index` on, at most `count` and not beyond the segment.
@@ -160,11 +161,27 @@ extension SegmentReader {
     }
 
     /// The rows of a gap, made of what is around them; nil if that does not fit together.
+    private func made(_ gap: RowGap, in span: GroupView.Span) -> [EntryRow]? {
+        // Most gaps have only batches, and the side file may be long.
+        if let rows = tried(gap, in: span) { return rows }
+        let copies = rowCopies(of: gap, in: span)
+        if !copies.isEmpty, let rows = tried(gap, in: span, copies: copies) { return rows }
+        guard gap.term > gap.before.term + 1 else { return nil }
+        return tried(gap, in: span, copies: copies, hasEveryTerm: true)
+    }
+
+    /// The rows of a gap under some assumptions; nil if the running hash does not lead through it.
     ///
-    /// - Parameter damaged: the one batch that is damaged, if one is, and a term that it may have.
-    func made(
+    /// - Parameters:
+    ///   - copies: the rows that the side file has.
+    ///   - hasEveryTerm: whether each term has had a leader, as with an only copy, where each start
+    ///     begins one. Otherwise only those terms are taken to have entries that have payloads.
+    ///   - damaged: the one batch that is damaged, if one is, and a term that it may have.
+    func tried(
         _ gap: RowGap,
         in span: GroupView.Span,
+        copies: [LogIndex: [EntryRow]] = [:],
+        hasEveryTerm: Bool = false,
         around damaged: (batch: DamagedBatch, epoch: Int32)? = nil
     ) -> [EntryRow]? {
         let placement = EntryPlacement(group: view.identity.group, entryBytesMax: .max)
@@ -173,6 +190,11 @@ extension SegmentReader {
         var damagedRow: Int?
         while before.index < gap.last {
             var entry = Entry(term: before.term, index: before.index + 1)
+            if let row = copies[entry.index]?.last(where: { before.isFollowed(by: $0) }) {
+                rows.append(row)
+                before = LogPoint(after: row)
+                continue
+            }
             let hasBatch = before.nextOffset < gap.nextOffset
             let missing = hasBatch && logEnd == damaged?.batch.position ? damaged : nil
             let batch = hasBatch && missing == nil ? batch(at: logEnd, in: span) : nil
@@ -189,9 +211,12 @@ extension SegmentReader {
                 let end = endCommand(of: span)
             {
                 (entry.payload, position) = end
+            } else if hasEveryTerm {
+                entry.term = before.term + 1
             } else {
                 // A leader's first entry has nothing but its term.
-                entry.term = epoch.map { Term(UInt64(clamping: $0)) } ?? gap.term
+                let next = epoch.map { Term(UInt64(clamping: $0)) } ?? gap.term
+                entry.term = min(next, copies[entry.index + 1]?.last?.term ?? next)
             }
             guard var row = try? placement.loggedEntry(entry, after: before).row,
                 row.term >= before.term

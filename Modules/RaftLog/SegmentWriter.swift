@@ -59,7 +59,8 @@ final class SegmentWriter {
         for place in entries.indices {
             let bytes = entries[place].payload.copyBytes()
             if entries[place].row.flags.contains(.side) {
-                entries[place].row.position = UInt64(side.count)
+                let position = UInt64(side.count)
+                side += RowCopy.make(of: &entries[place].row, at: position, group: header.group)
                 side += bytes
             } else {
                 entries[place].row.position = UInt64(log.count)

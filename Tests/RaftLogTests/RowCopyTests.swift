@@ -1,0 +1,79 @@
+import Disk
+import Model
+import Raft
+import Testing
+
+@testable import RaftLog
+
+/// Rows are made again although entries that are no batches lie among them.
+@Suite struct RowCopyTests {
+    private func path(_ ending: String) -> String {
+        let name = Harness.identity(1001).directoryName
+        return SegmentPath.of("\(Harness.root)/partitions/\(name)", 1, ending)
+    }
+
+    /// An only copy with batches in the first and the last of some terms.
+    ///
+    /// - Parameter hasNotes: whether each term has a note and a trim after its empty first entry.
+    private func closed(terms: [UInt64], hasNotes: Bool) throws -> (MemoryFiles, [Entry]) {
+        let harness = try Harness()
+        let log = try harness.create(1001, isAlone: true)
+        for number in terms {
+            let term = Term(number)
+            try harness.append(log, term: term, [nil], commit: log.lastIndex + 1)
+            let commands: [LogCommand] = hasNotes ? [.note([UInt8(number), 2, 3]), .trim(0)] : []
+            for command in commands {
+                let entry = Entry(term: term, index: log.lastIndex + 1, payload: command.payload)
+                let hard = HardState(term: term, vote: log.hardState.vote, commit: entry.index)
+                try harness.submit([
+                    try log.prepare(entries: EntryList([entry]), hardState: hard, snapshot: nil)
+                ])
+            }
+            guard number == terms.first || number == terms.last else { continue }
+            let batches: [BatchPayload?] = [makeBatch(records: 2, seed: number)]
+            try harness.append(log, term: term, batches, commit: log.lastIndex + 1)
+        }
+        let entries = try harness.readAll(log)
+        try harness.close()
+        return (harness.files, entries)
+    }
+
+    private func entries(in files: MemoryFiles) throws -> [Entry] {
+        let harness = try Harness(files)
+        return try harness.readAll(try #require(harness.groups[1001]))
+    }
+
+    @Test(arguments: [([1, 4, 9], true), ([1, 2, 3, 4], false)] as [([UInt64], Bool)])
+    func `a missing file of rows costs nothing`(terms: [UInt64], hasNotes: Bool) throws {
+        let (files, written) = try closed(terms: terms, hasNotes: hasNotes)
+        try files.remove(path("entries"))
+        #expect(try entries(in: files) == written)
+    }
+
+    @Test func `no single damaged row costs an entry`() throws {
+        for place in 0..<11 {
+            let (files, written) = try closed(terms: [1, 4, 9], hasNotes: true)
+            let position = SegmentHeader.bytes + place * EntryRow.diskBytes
+            #expect(files.flipBit(of: path("entries"), at: position * 8))
+            #expect(try entries(in: files) == written, "row \(place)")
+        }
+    }
+
+    @Test func `copies are found behind a payload that a crash has cut short`() throws {
+        let (files, written) = try closed(terms: [1, 4, 9], hasNotes: true)
+        let notes = written.filter { LogCommand($0.payload.copyBytes()) != nil }
+        let old = try #require(files.contents(of: path("side")))
+        let rows = try #require(files.contents(of: path("entries")))
+        // The first payload ends after one byte. Then all are written again, as by a start.
+        var side = Array(old[...(SegmentHeader.bytes + RowCopy.bytes)])
+        for entry in notes {
+            let place = Int(SegmentPath.rowPosition(entry.index, first: 1))
+            var row = rows[place...].withUnsafeBytes { EntryRow(fields: $0, index: entry.index) }
+            side += RowCopy.make(of: &row, at: UInt64(side.count), group: 1001)
+            side += entry.payload.copyBytes()
+        }
+        #expect(notes.count == 6 && files.replaceContents(of: path("side"), with: side))
+        try files.remove(path("entries"))
+        #expect(try entries(in: files) == written)
+    }
+}
