@@ -167,21 +167,25 @@ extension SegmentReader {
         let copies = rowCopies(of: gap, in: span)
         if !copies.isEmpty, let rows = tried(gap, in: span, copies: copies) { return rows }
         guard gap.term > gap.before.term + 1 else { return nil }
-        return tried(gap, in: span, copies: copies, hasEveryTerm: true)
+        if let rows = tried(gap, in: span, copies: copies, everyTermFrom: gap.first) { return rows }
+        // The first election of a new group may have found no leader.
+        guard gap.first.rawValue == 1 else { return nil }
+        return tried(gap, in: span, copies: copies, everyTermFrom: gap.first + 1)
     }
 
     /// The rows of a gap under some assumptions; nil if the running hash does not lead through it.
     ///
     /// - Parameters:
     ///   - copies: the rows that the side file has.
-    ///   - hasEveryTerm: whether each term has had a leader, as with an only copy, where each start
-    ///     begins one. Otherwise only those terms are taken to have entries that have payloads.
+    ///   - everyTermFrom: from this entry on each term has had a leader, as with an only copy,
+    ///     where each start begins one. Elsewhere only terms with payloads are taken to have
+    ///     entries.
     ///   - damaged: the one batch that is damaged, if one is, and a term that it may have.
     func tried(
         _ gap: RowGap,
         in span: GroupView.Span,
         copies: [LogIndex: [EntryRow]] = [:],
-        hasEveryTerm: Bool = false,
+        everyTermFrom: LogIndex? = nil,
         around damaged: (batch: DamagedBatch, epoch: Int32)? = nil
     ) -> [EntryRow]? {
         let placement = EntryPlacement(group: view.identity.group, entryBytesMax: .max)
@@ -211,7 +215,7 @@ extension SegmentReader {
                 let end = endCommand(of: span)
             {
                 (entry.payload, position) = end
-            } else if hasEveryTerm {
+            } else if let everyTermFrom, entry.index >= everyTermFrom {
                 entry.term = before.term + 1
             } else {
                 // A leader's first entry has nothing but its term.

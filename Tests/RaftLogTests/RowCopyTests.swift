@@ -50,6 +50,12 @@ import Testing
         #expect(try entries(in: files) == written)
     }
 
+    @Test func `a first election without a leader costs nothing`() throws {
+        let (files, written) = try closed(terms: [2, 3, 4, 5], hasNotes: false)
+        try files.remove(path("entries"))
+        #expect(try entries(in: files) == written)
+    }
+
     @Test func `no single damaged row costs an entry`() throws {
         for place in 0..<11 {
             let (files, written) = try closed(terms: [1, 4, 9], hasNotes: true)
