@@ -17,6 +17,10 @@ final class FileCache: Sendable {
     }
 
     private let state = Mutex(State())
+    /// The damaged rows that were last made again, and their segment.
+    ///
+    /// A read wants only some hundred of them, but all of a gap have to be made to verify one.
+    let madeRows = Mutex<(segment: UInt64, rows: [EntryRow])?>(nil)
     /// Where the files are.
     let store: any FileStore
     private let countMax: Int
@@ -31,6 +35,7 @@ final class FileCache: Sendable {
 
     /// Lets go of the files whose paths begin so: their space is free only when nobody holds them.
     func forget(_ prefix: String) {
+        madeRows.withLock { $0 = nil }
         let forgotten = state.withLock { state in
             let forgotten = state.files.filter { $0.value.file.path.hasPrefix(prefix) }
             for key in forgotten.keys { state.files[key] = nil }

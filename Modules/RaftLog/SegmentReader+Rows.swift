@@ -3,6 +3,7 @@ import Model
 import NIOCore
 import Raft
 import RecordBatch
+import Synchronization
 
 /// Reads rows, and makes damaged ones again.
 ///
@@ -29,7 +30,7 @@ extension SegmentReader {
                 rows.append(row)
             } else if makesRows, let gap = try gap(around: entry, after: rows.last, in: span) {
                 // The rows behind the gap follow in the next round.
-                let whole = view.isBase ? madeInBase(gap, in: span) : made(gap, in: span)
+                let whole = view.isBase ? madeInBase(gap, in: span) : madeOnce(gap, in: span)
                 // A lost row cannot stand for so many offsets.
                 guard whole != nil || gap.offsetCount != nil else {
                     throw damaged(
@@ -158,6 +159,19 @@ extension SegmentReader {
     func madeEnd(of span: GroupView.Span) throws(RaftLogError) -> [EntryRow] {
         guard let gap = try gap(around: span.last, after: nil, in: span) else { return [] }
         return made(gap, in: span) ?? []
+    }
+
+    /// The rows of a gap; they are not made anew if the last read has made them.
+    private func madeOnce(_ gap: RowGap, in span: GroupView.Span) -> [EntryRow]? {
+        if let (segment, rows) = files.madeRows.withLock({ $0 }), segment == span.id,
+            let first = rows.first, let last = rows.last,
+            gap.before.isFollowed(by: first), gap.ends(with: LogPoint(after: last))
+        {
+            return rows
+        }
+        guard let rows = made(gap, in: span) else { return nil }
+        if rows.count > Self.rowsAtOnce { files.madeRows.withLock { $0 = (span.id, rows) } }
+        return rows
     }
 
     /// The rows of a gap, made of what is around them; nil if that does not fit together.

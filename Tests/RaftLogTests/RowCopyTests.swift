@@ -1,6 +1,7 @@
 import Disk
 import Model
 import Raft
+import Synchronization
 import Testing
 
 @testable import RaftLog
@@ -54,6 +55,34 @@ import Testing
         let (files, written) = try closed(terms: [2, 3, 4, 5], hasNotes: false)
         try files.remove(path("entries"))
         #expect(try entries(in: files) == written)
+    }
+
+    @Test func `a long gap is not made anew for each read`() throws {
+        let first = try Harness()
+        let log = try first.create(1001, isAlone: true)
+        let count = SegmentReader.rowsAtOnce + 3
+        let notes = (1...count).map {
+            Entry(term: 1, index: LogIndex(UInt64($0)), payload: LogCommand.note([1]).payload)
+        }
+        let hard = HardState(term: 1, vote: log.hardState.vote, commit: notes[count - 1].index)
+        try first.submit([
+            try log.prepare(entries: EntryList(notes), hardState: hard, snapshot: nil)
+        ])
+        try first.close()
+        var rows = try #require(first.files.contents(of: path("entries")))
+        let length = (count - 2) * EntryRow.diskBytes
+        let start = SegmentHeader.bytes + EntryRow.diskBytes
+        rows.replaceSubrange(start..<start + length, with: [UInt8](repeating: 0, count: length))
+        #expect(first.files.replaceContents(of: path("entries"), with: rows))
+        let span = GroupView.Span(first: 1, last: notes[count - 1].index, firstOffset: 0)
+        let store = try #require(try Harness(first.files).directory.writer.store(of: 1001))
+        let view = store.view.withLock { $0 }
+        let reader = SegmentReader(view: view, files: FileCache(files: first.files, countMax: 4))
+        #expect(try reader.rows(from: 2, count: 1, in: span).first?.isCommand == true)
+        // Nothing could be made without the copies.
+        #expect(first.files.replaceContents(of: path("side"), with: []))
+        reader.files.forget(key: reader.source(span, "side").key)
+        #expect(try reader.rows(from: 9, count: 1, in: span).first?.isCommand == true)
     }
 
     @Test func `no single damaged row costs an entry`() throws {
