@@ -142,7 +142,9 @@ extension Recovery {
         for place in changed { try? wal[place].file.sync() }
         guard entries.contains(where: { $0.found != nil && !$0.isDamaged }) else { return }
         let needed = entries.reduce(0) { sum, entry in
-            sum + UInt64(EntryRow.diskBytes + (entry.segment == nil ? entry.row.length : 0))
+            let copy = entry.row.flags.contains(.side) ? RowCopy.bytes : 0
+            let payload = entry.segment == nil ? entry.row.length : 0
+            return sum + UInt64(EntryRow.diskBytes + copy + payload)
         }
         let free = try reading { () throws(DiskError) in try files.room(of: root).bytesFree }
         guard free >= needed else {
