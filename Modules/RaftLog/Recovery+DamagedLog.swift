@@ -141,7 +141,7 @@ extension Recovery {
         // If this fails, nothing is worse than before.
         for place in changed { try? wal[place].file.sync() }
         guard entries.contains(where: { $0.found != nil && !$0.isDamaged }) else { return }
-        let needed = entries.reduce(0) { sum, entry in
+        let needed: UInt64 = entries.reduce(0) { sum, entry in
             let copy = entry.row.flags.contains(.side) ? RowCopy.bytes : 0
             let payload = entry.segment == nil ? entry.row.length : 0
             return sum + UInt64(EntryRow.diskBytes + copy + payload)
