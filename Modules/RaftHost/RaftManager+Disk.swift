@@ -267,7 +267,7 @@ extension Replica {
             || hasRoomOnMajority
     }
 
-    /// Whether disks lack room, and something that was proposed before a time still waits.
+    /// Whether disks lack room, and a proposal has been waiting since `time` or longer.
     ///
     /// Then it is of no use to append more: it would wait behind that.
     public func waitsForRoom(since time: NIODeadline) -> Bool {

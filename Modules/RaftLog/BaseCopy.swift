@@ -281,7 +281,7 @@ extension LogDirectory {
     /// - Parameters:
     ///   - skipsDamaged: whether to leave out what is damaged, because no other replica has it.
     ///     A base that cannot be read as a whole is never left out: its batches may be whole.
-    ///     Nor are whole batches that only lack their rows.
+    ///     Whole batches that only lack their rows are never left out either.
     ///   - firstKept: records before it are deleted, so damage among them holds up no copy.
     ///   - completion: called on the reader's thread.
     public func readForCopy(

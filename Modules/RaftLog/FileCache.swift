@@ -19,7 +19,7 @@ final class FileCache: Sendable {
     private let state = Mutex(State())
     /// The damaged rows that were last made again, and their segment.
     ///
-    /// A read wants only some hundred of them, but all of a gap have to be made to verify one.
+    /// A read wants only a few hundred rows. But to verify one, all rows of its gap must be made.
     let madeRows = Mutex<(segment: UInt64, rows: [EntryRow])?>(nil)
     /// Where the files are.
     let store: any FileStore

@@ -270,7 +270,8 @@ extension SegmentReader {
     ///
     /// - Parameters:
     ///   - keepsDamaged: whether damaged ones are given as they are. Never if the disk refuses to
-    ///     read them: that may pass, and then they are whole. Nor if whole ones only lack rows.
+    ///     read them: that may pass, and then they are whole. Whole batches that only lack their
+    ///     rows are an error, too.
     ///   - firstKept: records before it are deleted, so nothing is kept for their sake.
     /// - Throws: `entryDamaged` for one that cannot be read.
     func wholeBatches(

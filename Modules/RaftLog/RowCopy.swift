@@ -2,18 +2,18 @@ import Disk
 import Model
 import Raft
 
-/// The copy of a row that stands before its payload in a side file.
+/// A copy of an entry's row; it stands in the side file, just before the entry's payload.
 ///
 /// A batch tells its own term and offsets, but no other payload says to which entry it belongs.
 /// Without the copy, one damaged block of rows would cost all entries of that block.
-/// - Shape: the entry's index 8, little endian, and its row 64. Releases before 0.10.49 write none,
-///   and do not see them: they go only where the rows point.
+/// - Shape: the entry's index 8, little endian, and its row 64. Releases before 0.10.49 write no
+///   copies. They are not disturbed by them, since they read only where the rows point.
 enum RowCopy {
     static let bytes = 8 + EntryRow.diskBytes
     /// Where the payload's position stands in a copy.
     private static let positionField = 8 + 24
 
-    /// Gives a row the place behind its copy, and returns that copy.
+    /// Makes the copy of a row, after setting the row's position to just behind that copy.
     ///
     /// - Parameter position: where the copy will begin in the side file.
     static func make(of row: inout EntryRow, at position: UInt64, group: RaftGroupID) -> [UInt8] {
@@ -53,7 +53,7 @@ extension SegmentReader {
 
     /// The copies of a gap's rows by their index, the newest last.
     ///
-    /// A start after a crash, or a repair, writes a payload once more.
+    /// An entry may have several: a repair, or a start after a crash, writes its payload again.
     func rowCopies(of gap: RowGap, in span: GroupView.Span) -> [LogIndex: [EntryRow]] {
         guard let file = try? source(span, "side").open(), let size = try? file.size() else {
             return [:]

@@ -161,7 +161,7 @@ extension SegmentReader {
         return made(gap, in: span) ?? []
     }
 
-    /// The rows of a gap; they are not made anew if the last read has made them.
+    /// The rows of a gap; those of the last long gap are kept, and used while they fit both ends.
     private func madeOnce(_ gap: RowGap, in span: GroupView.Span) -> [EntryRow]? {
         if let (segment, rows) = files.madeRows.withLock({ $0 }), segment == span.id,
             let first = rows.first, let last = rows.last,
@@ -191,9 +191,9 @@ extension SegmentReader {
     ///
     /// - Parameters:
     ///   - copies: the rows that the side file has.
-    ///   - everyTermFrom: from this entry on each term has had a leader, as with an only copy,
-    ///     where each start begins one. Elsewhere only terms with payloads are taken to have
-    ///     entries.
+    ///   - everyTermFrom: assume that from this entry on every term has had a leader. That is so
+    ///     with an only copy, where each start begins a term. Otherwise it is assumed that terms
+    ///     without payloads have no entries.
     ///   - damaged: the one batch that is damaged, if one is, and a term that it may have.
     func tried(
         _ gap: RowGap,

@@ -23,7 +23,7 @@ struct PrincipalArgument: ExpressibleByArgument {
         hasWrongType = principal == nil && (lower.hasPrefix("user:") || lower.hasPrefix("group:"))
     }
 
-    /// Refuses what looks like other users than it names: a rule for it would not hold for them.
+    /// Refuses names such as `app*` and `user:app`: the rule would not hold for those meant.
     func checkIsOneName() throws {
         if hasWrongType {
             throw ValidationError(

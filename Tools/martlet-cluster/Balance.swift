@@ -65,7 +65,7 @@ struct Balance: ToolCommand {
                 throw ToolFailure(
                     .refused,
                     "\(Words.count(stuck.count, "partition")) could not be moved",
-                    // A round of only such moves ends the work, whatever the plan has behind them.
+                    // If all moves of a round are stuck, the work ends, even if more are planned.
                     advice: "Other moves may be left, too. Run this again when these can be made."
                 )
             }

@@ -317,8 +317,8 @@ final class TopicRestore: Sendable {
             if let failure = state.withLock({ $0.failure }) { throw failure }
             await producer.close()
         } catch {
-            // A producer that has failed is closed: that is not the reason. Nor is it that batches
-            // under way fail by the closing here.
+            // If the producer has failed, the error only says that it is closed. So its failure is
+            // the reason. It is read first, since closing makes the batches under way fail, too.
             let failure = state.withLock { $0.failure }
             await producer.close()
             if let failure { throw failure }

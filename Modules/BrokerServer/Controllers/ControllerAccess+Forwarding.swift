@@ -9,8 +9,8 @@ extension ControllerAccess {
     /// controller. So a broker sends one of them at a time, from its first shard.
     ///
     /// - Parameter time: how long it may wait for its turn and for a leader; with zero it waits
-    ///   only for its turn. After a part of a long request has got no answer, the next one has only
-    ///   what is left of that time since the request came, and is not sent if nothing is.
+    ///   only for its turn. If the previous part of a long request got no answer, this time counts
+    ///   from the request's arrival. If it is over by then, the part is not sent.
     func forward<Order: InterBrokerRequest>(
         _ order: Order,
         of request: KafkaRequest,

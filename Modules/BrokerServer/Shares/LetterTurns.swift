@@ -21,7 +21,7 @@ final class LetterTurns {
     static let resumedPerTick = 1_000
 
     private var waiting: Deque<Work> = []
-    /// What pauses, with the tick from which it may go on; the oldest first.
+    /// Work that pauses, with the tick at which its pause ends; the oldest first.
     private var paused: Deque<(end: Int, work: Work)> = []
     private var ticks = 0
     /// How many ticks each turn has lasted, by its number.

@@ -275,6 +275,8 @@ extension ShareDeliveries {
     }
 
     /// The uptime from which a lock has to be ended or a dead letter written; the largest if never.
+    ///
+    /// - Parameter isWritingLetters: whether dead letters are under way; then only locks count.
     func nextWork(isWritingLetters: Bool) -> Int64 {
         var time = Int64.max
         for run in runs {

@@ -95,7 +95,7 @@ final class ShareLeader {
             guard cost < credit else { return cost }
             guard restsUntil[group] ?? .min <= now.uptime else { continue }
             let step = table.groups[group]?.expire(rules(of: group), now)
-            // Also without a note: the log may have no room for it.
+            // This counts even if no note is written: the log may have no room for one.
             cost += 10
             if let step, !step.changes.isEmpty, take(step, of: group, completion: { _ in }) {
                 cost += step.changes.count

@@ -33,7 +33,7 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     private var silent: Set<BrokerID> = []
     /// How many questions went around them; the brokers that pass them on take turns.
     private var detours = 0
-    /// How many calls of `followLeaders` pass over the questions that wait.
+    /// In how many ticks `followLeaders` next looks at the questions that wait.
     private var ticksUntilSearch = 0
 
     /// Questions for one broker that wait; more fail at once.
@@ -98,7 +98,7 @@ final class BrokerCalls<Question: Sendable, Answer: Sendable> {
     /// Gives up the questions whose groups have another leader by now, so that it can be asked.
     ///
     /// A call to a machine that has gone takes much longer to fail than an election takes.
-    /// Among many questions that wait, as markers for a full disk do, this happens a little late.
+    /// If very many questions wait, such as markers for a full disk, they are given up a bit later.
     /// - Parameter leader: who leads a group; nil if that is not known.
     func followLeaders(_ leader: (RaftGroupID) -> BrokerID?) {
         var givenUp: [Waiting] = []

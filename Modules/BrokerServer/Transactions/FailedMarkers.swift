@@ -4,10 +4,10 @@ import NIOCore
 /// The markers that are to be tried again, in one line for each partition.
 ///
 /// Thousands of transactions can wait for the same full disk. If all their markers were tried
-/// every few seconds, they would crowd out those for sound partitions. So of a long line only one
-/// is tried in each tick, and each success lets two more go.
+/// every few seconds, they would crowd out those for sound partitions. So if a line is long, at
+/// most one of its markers is tried in each tick. Each success lets two more go.
 struct FailedMarkers<Marker> {
-    /// A partition by its name, which a marker keeps if the topic is deleted and created again.
+    /// A partition by its name: a marker stays in its line if the topic is created again.
     struct Place: Hashable {
         let topic: String
         let partition: Int32
@@ -41,7 +41,7 @@ struct FailedMarkers<Marker> {
         return due
     }
 
-    /// Takes the next markers of a partition in which one that had failed has ended.
+    /// Takes the next two markers of a line, after one of that line has succeeded.
     mutating func takeAfterSuccess(in place: Place) -> [Marker] {
         let next = (0..<2).compactMap { _ in lines[place]?.popFirst()?.marker }
         if lines[place]?.isEmpty == true { lines[place] = nil }

@@ -6,7 +6,7 @@ import NIOCore
 struct TransactionDeadlines {
     /// The most transactions of each kind, narrow or wide, that one turn aborts.
     static let timeoutsPerTurn = 100
-    /// It aborts no more once their lists of partitions have so many bytes: 2,000 partitions.
+    /// It aborts no more of a kind once their lists have so many bytes: 2,000 partitions.
     static let listBytesPerTurn = 8_000
 
     private var times = NameTable<NIODeadline>()

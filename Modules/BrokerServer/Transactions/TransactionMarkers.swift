@@ -20,7 +20,7 @@ final class TransactionMarkers: TransactionMarkerSender {
         /// The Raft group that had the partition's name while the coordinator was known to lead.
         var group: RaftGroupID?
         var attempts = 0
-        /// When the first attempt has failed.
+        /// When the first attempt failed.
         var failedSince: NIODeadline?
         /// Whether it has failed so often, or for so long, that a warning is due or was written.
         var isLate = false
