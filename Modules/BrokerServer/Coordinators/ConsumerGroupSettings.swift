@@ -48,7 +48,7 @@ public struct ConsumerGroupSettings: Sendable {
     /// How often groups are looked through for expired offsets; 10 min.
     public var offsetsCheckInterval: TimeAmount = .minutes(10)
     /// Groups of one partition that a tick changes for a deadline; the others wait for the next.
-    static let timeoutsPerTurn = 100
+    static let timeoutsPerTick = 100
     /// Groups of one partition that are searched for deadlines in each tick, on average.
     static let searchedPerTick = 1_000
     /// Bytes of the ids of a member, its instance and its rack where the coordinator assigns.

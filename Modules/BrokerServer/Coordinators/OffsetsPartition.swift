@@ -324,7 +324,7 @@ extension OffsetsPartition {
         guard wakeAt <= now.uptime, case .active = phase else { return }
         wakeAt = .distantFuture
         // A group that has nothing to write or to answer counts a tenth.
-        var left = 10 * ConsumerGroupSettings.timeoutsPerTurn
+        var left = 10 * ConsumerGroupSettings.timeoutsPerTick
         // Pairs of names and groups would copy each group.
         let deadlines: [NIODeadline] = groups.values.map { $0.wakeAt }
         for (id, due) in zip(groups.keys, deadlines) {

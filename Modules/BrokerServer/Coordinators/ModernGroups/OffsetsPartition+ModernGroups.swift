@@ -256,7 +256,7 @@ extension OffsetsPartition {
     func tickModernGroups(_ now: CoordinatorTime) {
         guard modernWakeAt <= now.uptime else { return }
         modernWakeAt = .distantFuture
-        var left = ConsumerGroupSettings.timeoutsPerTurn
+        var left = ConsumerGroupSettings.timeoutsPerTick
         for live in modern.values {
             if live.group.wakeAt <= now.uptime, left > 0 {
                 let late = change(live) { $0.expire($1.now) }
