@@ -186,7 +186,7 @@ import Testing
         try await broker.stop()
     }
 
-    @Test(arguments: [1, 3])
+    @Test(.timeLimit(.minutes(2)), arguments: [1, 3])
     func `a repeated batch gets its first offset and a gap is refused`(shards: Int) async throws {
         let broker = try await TestBroker.start(shards: shards)
         try await broker.createTopic("t")
@@ -197,7 +197,12 @@ import Testing
         #expect(try await send(0, ["a", "b"]).baseOffset == 0)
         #expect(try await send(2, ["c"]).baseOffset == 2)
         #expect(try await send(0, ["a", "b"]).baseOffset == 0)
-        #expect(try await send(4, ["e"]).errorCode == 45)
+        // A leader whose first election has failed asks for retries first (`RecentRejections`).
+        var gap = try await send(4, ["e"]).errorCode
+        while gap == KafkaError.notEnoughReplicas.rawValue {
+            gap = try await send(4, ["e"]).errorCode
+        }
+        #expect(gap == 45)
         #expect(try await send(3, ["d"]).baseOffset == 3)
         try await broker.stop()
     }
