@@ -391,25 +391,25 @@ extension OffsetDeleteResponse.OffsetDeleteResponseTopic {
         withoutOffsets topic: OffsetDeleteRequest.OffsetDeleteRequestTopic,
         _ broker: Broker
     ) {
-        self.init()
-        name = topic.name
-        partitions = topic.partitions.map { partition in
-            var one = OffsetDeleteResponsePartition()
-            one.partitionIndex = partition.partitionIndex
-            if !broker.metadata.holds(topic.name, partition.partitionIndex) {
-                one.errorCode = KafkaError.unknownTopicOrPartition.rawValue
-            }
-            return one
+        self.init(topic) {
+            broker.metadata.holds(topic.name, $0) ? KafkaError.none : .unknownTopicOrPartition
         }
     }
 
     fileprivate init(refusing topic: OffsetDeleteRequest.OffsetDeleteRequestTopic) {
+        self.init(topic) { _ in .topicAuthorizationFailed }
+    }
+
+    private init(
+        _ topic: OffsetDeleteRequest.OffsetDeleteRequestTopic,
+        error: (_ partition: Int32) -> KafkaError
+    ) {
         self.init()
         name = topic.name
         partitions = topic.partitions.map { partition in
             var one = OffsetDeleteResponsePartition()
             one.partitionIndex = partition.partitionIndex
-            one.errorCode = KafkaError.topicAuthorizationFailed.rawValue
+            one.errorCode = error(partition.partitionIndex).rawValue
             return one
         }
     }
