@@ -5,7 +5,7 @@ public enum SmallFile {
     /// The longest file: 200,000 serial numbers have room in it.
     static let bytesMax = 8 << 20
 
-    /// Reads a file as a whole; never waits for a pipe.
+    /// Reads a text file as a whole, without byte order marks; never waits for a pipe.
     public static func read(_ path: String) throws(TLSError) -> [UInt8] {
         func failure(_ code: Int32) -> TLSError {
             .unreadable(path: path, reason: String(cString: strerror(code)))
@@ -20,7 +20,7 @@ public enum SmallFile {
             let count = part.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
             if count < 0 && errno == EINTR { continue }
             guard count >= 0 else { throw failure(errno) }
-            if count == 0 { return bytes }
+            if count == 0 { return ByteOrderMark.removed(from: bytes) }
             guard bytes.count + count <= bytesMax else { throw failure(EFBIG) }
             bytes += part[..<count]
         }

@@ -49,6 +49,18 @@ import Testing
         #expect(withoutAuthorities.authorities.isEmpty)
     }
 
+    @Test func `a byte order mark hides no certificate, key or serial number`() throws {
+        func marked(_ name: String) throws -> String {
+            "\u{FEFF}" + String(decoding: try SmallFile.read(folder.file(name)), as: UTF8.self)
+        }
+        try folder.write("joined.crt", marked("server.crt") + marked("ca.crt"))
+        #expect(try TLSMaterial.certificates(folder.file("joined.crt")).count == 2)
+        try folder.write("server.key", marked("server.key"))
+        #expect(refusal(folder.files("server")) == nil)
+        try folder.write("list", "\u{FEFF}12\r\n")
+        #expect(try SerialNumber.list(folder.file("list")) == ["12"])
+    }
+
     @Test func `a reload takes new files, and keeps the old ones after a mistake`() throws {
         let identity = try folder.identity("server", revoked: nil)
         let first = identity.certificate

@@ -44,6 +44,8 @@ import Testing
             #expect(read() == "s3 cret")
             write("new\n", to: folder + "/secret")
             #expect(read() == "new", "it is read at each login")
+            write("\u{FEFF}windows\r\n", to: folder + "/secret")
+            #expect(read() == "windows")
             unlink(folder + "/secret")
             #expect(read() == "s3 cret")
         }

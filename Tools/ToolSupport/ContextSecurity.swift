@@ -132,11 +132,11 @@ struct ContextSecurity {
         defer { fclose(file) }
         var bytes = [UInt8](repeating: 0, count: 64 << 10)
         let count = fread(&bytes, 1, bytes.count, file)
-        let line = bytes[..<count].prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
+        let line = String(fileText: bytes[..<count]).prefix { !["\n", "\r", "\r\n"].contains($0) }
         guard count < bytes.count, !line.isEmpty else {
             throw failure(line.isEmpty ? "it is empty" : "it is too large")
         }
-        return String(decoding: line, as: UTF8.self)
+        return String(line)
     }
 
     private static func isRegularFile(_ path: String) -> Bool {

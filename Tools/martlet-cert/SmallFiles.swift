@@ -24,7 +24,7 @@ enum SmallFiles {
             let count = Glibc.read(file, &buffer, buffer.count)
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else { throw failure("read", path) }
-            guard count > 0 else { return String(decoding: bytes, as: UTF8.self) }
+            guard count > 0 else { return String(fileText: bytes) }
             bytes += buffer[..<count]
             guard bytes.count <= bytesMax else {
                 throw ToolFailure(.refused, "\(path) is longer than 1 MiB")

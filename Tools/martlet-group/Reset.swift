@@ -245,14 +245,14 @@ enum OffsetFile {
                 throw ToolFailure(.refused, "\(path) is too long for a list of offsets")
             }
         }
-        return try parse(String(decoding: bytes, as: UTF8.self), path)
+        return try parse(String(fileText: bytes), path)
     }
 
     static func parse(_ text: String, _ path: String) throws -> [PartitionName: Int64] {
         var offsets: [PartitionName: Int64] = [:]
         let lines = text.split(omittingEmptySubsequences: false) { $0.isNewline }
         for (number, line) in lines.enumerated() where !line.allSatisfy(\.isWhitespace) {
-            let parts = line.split(separator: ",", omittingEmptySubsequences: false)
+            let parts = line.split(separator: ",", omittingEmptySubsequences: false).map(unquoted)
             guard parts.count == 3, TopicName(String(parts[0])) != nil,
                 let partition = Int32(parts[1]), partition >= 0,
                 let offset = Int64(parts[2]), offset >= 0
@@ -270,5 +270,11 @@ enum OffsetFile {
         }
         guard !offsets.isEmpty else { throw ToolFailure(.refused, "\(path) names no partition") }
         return offsets
+    }
+
+    /// A field without the quotes that spreadsheets and Kafka's own export may put around it.
+    private static func unquoted(_ field: Substring) -> Substring {
+        let isQuoted = field.count >= 2 && field.hasPrefix("\"") && field.hasSuffix("\"")
+        return isQuoted ? field.dropFirst().dropLast() : field
     }
 }

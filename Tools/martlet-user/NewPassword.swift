@@ -11,7 +11,7 @@ enum NewPassword {
             guard let line = readLine() else {
                 throw ToolFailure(.usage, "standard input holds no password")
             }
-            return try checked(line)
+            return try checked(String(fileText: line.utf8))
         }
         guard let first = Terminal.password("New password of \(user)"),
             let second = Terminal.password("Once more")

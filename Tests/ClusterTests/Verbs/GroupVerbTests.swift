@@ -71,7 +71,8 @@ extension ClusterTests {
                 let described = try await run("describe", "readers", "--json")
                 #expect(described.output.contains("\"lag\" : 17"), "\(described.report)")
                 let path = "\(cluster.directory)/offsets.csv"
-                try writeFile(path, "orders,1,10\n")
+                // As a spreadsheet saves it.
+                try writeFile(path, "\u{FEFF}\"orders\",1,10\r\n")
                 let read = try await run("reset", "readers", "--file", path, "--yes")
                 #expect(read.isSuccess, "\(read.report)")
                 #expect(try await run("describe", "readers").output.contains("lag          7\n"))
