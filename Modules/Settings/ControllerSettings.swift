@@ -75,7 +75,7 @@ public struct ControllerSettings: Equatable, Sendable {
         if !reader.hasValue("controller_id") {
             reader.missing("controller_id", "the number of one of the controllers")
         }
-        dataDirectory = reader.text("data_directory", default: "/var/lib/martlet/controller")
+        dataDirectory = reader.dataDirectory() ?? "/var/lib/martlet/controller"
         let group = reader.group("listeners")
         listeners = Listeners(
             peer: group.optionalAddress("peer") ?? Address(host: "127.0.0.1", port: 9190),

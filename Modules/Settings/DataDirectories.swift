@@ -2,10 +2,18 @@ extension SettingsReader {
     /// The most data directories that a broker may have.
     private static let directoriesMax = 32
 
+    /// `data_directory`; nil if the file does not have it.
+    func dataDirectory() -> String? {
+        let key = "data_directory"
+        guard let path = optionalText(key) else { return nil }
+        checkDirectory(path, key: key, line: line(key))
+        return path
+    }
+
     /// `data_directories`, or `data_directory` for a single one.
     func dataDirectories(default standard: String) -> [String] {
         let key = "data_directories"
-        let single = optionalText("data_directory")
+        let single = dataDirectory()
         let problemsBefore = problems.list.count
         let items = list(key, countMax: Self.directoriesMax)
         guard let line = line(key) else { return [single ?? standard] }
@@ -16,6 +24,7 @@ extension SettingsReader {
             problems.add(line, "\(key) and data_directory exclude each other: keep one of them")
         }
         for (position, item) in items.enumerated() {
+            checkDirectory(item.text, key: key, line: item.line)
             let path = Self.parts(of: item.text)
             for earlier in items[..<position] {
                 let other = Self.parts(of: earlier.text)
@@ -29,6 +38,16 @@ extension SettingsReader {
             }
         }
         return items.isEmpty ? [standard] : items.map(\.text)
+    }
+
+    /// Refuses what only a shell understands: the data would lie in a folder named `~` or `$HOME`.
+    private func checkDirectory(_ path: String, key: String, line: Int?) {
+        guard let first = path.first, first == "~" || first == "$" else { return }
+        problems.add(
+            line,
+            "\(key): \(first) is not replaced here, so write the whole path. "
+                + "If the data is in a folder of this very name, write \"./\(path)\""
+        )
     }
 
     /// The names in a path, without those that change nothing.

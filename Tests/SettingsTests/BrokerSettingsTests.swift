@@ -198,6 +198,14 @@ private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
         #expect(found.first?.hasPrefix("b.yaml:3: \(sentence)") == true)
     }
 
+    @Test(arguments: ["data_directory: ~/a", "data_directory: $HOME", "data_directories: [~/a]"])
+    func `a path that only a shell understands is refused`(line: String) {
+        let found = problems(least + line + "\n")
+        #expect(found.count == 1)
+        #expect(found.first?.contains("is not replaced here") == true)
+        #expect(problems(least + "data_directory: ./~/a\n") == [])
+    }
+
     @Test func `a number of copies is auto or a number`() throws {
         let settings = try BrokerSettings.parse(least + "default_replication_factor: auto\n")
         #expect(settings.defaultReplicationFactor == nil)
