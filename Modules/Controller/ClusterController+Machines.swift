@@ -256,7 +256,7 @@ extension ClusterController {
             what: "the disk of controller \(id) is \(disk == .full ? "full" : "nearly full")",
             advice: "Free room on the disk of its data directory, or enlarge it (see df and "
                 + "df -i). When most controllers have none left, topics, users and rights cannot "
-                + "change, and a broker that is restarted refuses new idempotent producers."
+                + "change, and a broker that is restarted may refuse new idempotent producers."
         )
     }
 

@@ -69,11 +69,11 @@ public struct RaftMetadataProposer: MetadataProposer {
             unixMilliseconds: clock.unixMilliseconds,
             for: namesRequester ? Requester.current : nil
         )
-        let isUrgent = command.isUrgentOnFullDisk
+        let urgency = command.urgencyOnFullDisk
         let result = await withCheckedContinuation {
             (continuation: CheckedContinuation<Result<[Effect], ProposalFailure>, Never>) in
             eventLoop.execute {
-                propose(bytes, isUrgent: isUrgent) { continuation.resume(returning: $0) }
+                propose(bytes, urgency) { continuation.resume(returning: $0) }
             }
         }
         return try result.get()
@@ -81,7 +81,7 @@ public struct RaftMetadataProposer: MetadataProposer {
 
     private func propose(
         _ bytes: [UInt8],
-        isUrgent: Bool,
+        _ urgency: Urgency,
         completion: @escaping (Result<[Effect], ProposalFailure>) -> Void
     ) {
         let (manager, stateMachine) = bound.value
@@ -89,10 +89,11 @@ public struct RaftMetadataProposer: MetadataProposer {
         guard let replica = manager.replica(.metadata), !replica.isHandingOver else {
             return completion(.failure(.notLeader))
         }
-        if !isUrgent, replica.acceptsProposals,
-            replica.isLogNearlyFull || replica.majorityLacksLogRoom
+        let isFullHere = urgency == .usual ? replica.isLogSoonFull : replica.isLogNearlyFull
+        if urgency != .makesRoom, replica.acceptsProposals,
+            isFullHere || replica.majorityLacksLogRoom
         {
-            let whose = replica.isLogNearlyFull ? "the leading controller" : "another controller"
+            let whose = isFullHere ? "the leading controller" : "another controller"
             let reason = "the disk of \(whose) is full: make room, or delete a topic"
             return completion(.failure(.refused(reason)))
         }
@@ -166,16 +167,29 @@ public struct RaftMetadataProposer: MetadataProposer {
     }
 }
 
-extension MetadataCommand {
-    /// Whether it may take the last room in the controllers' log.
+/// How much of the last room in the controllers' log a command may take.
+enum Urgency {
+    /// It is the first to be refused.
+    case usual
+    /// Clients cannot begin without it. They can ask for it without end, so it must leave the room
+    /// that deletions need.
+    case letsClientsBegin
+    /// It may take all.
     ///
     /// A broker on the same disk makes room when it is told to delete; for that it must be known.
-    fileprivate var isUrgentOnFullDisk: Bool {
+    case makesRoom
+}
+
+extension MetadataCommand {
+    /// How long it is taken while the controllers' disks are full.
+    var urgencyOnFullDisk: Urgency {
         switch self {
-        case .deleteTopic, .replicasPurged, .setTopicConfigs: true
-        case .registerBroker, .brokerOnline, .brokerOffline, .logReached, .replaceReplicas: true
-        case .controllersFounded, .placeController, .removeController, .controllersChanged: true
-        default: false
+        case .deleteTopic, .replicasPurged, .setTopicConfigs, .replaceReplicas: .makesRoom
+        case .registerBroker, .brokerOnline, .brokerOffline, .logReached: .makesRoom
+        case .controllersFounded, .placeController, .removeController, .controllersChanged:
+            .makesRoom
+        case .allocateProducerIDs: .letsClientsBegin
+        default: .usual
         }
     }
 }

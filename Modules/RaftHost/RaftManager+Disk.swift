@@ -299,6 +299,9 @@ extension Replica {
     /// What is proposed now had better make room: nothing gets past an entry that finds none.
     public var isLogNearlyFull: Bool { storage.isShort && storage.log.roomForRecords < 256 << 10 }
 
+    /// Whether the disk is full and the log is at most about 60 small entries from nearly full.
+    public var isLogSoonFull: Bool { storage.isShort && storage.log.roomForRecords < 512 << 10 }
+
     /// Whether the controllers have no majority without followers whose logs are nearly full.
     public var majorityLacksLogRoom: Bool {
         !holdsOnMajority { !fullMembers.contains($0, at: manager.ticks) }

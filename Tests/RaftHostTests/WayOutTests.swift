@@ -164,6 +164,9 @@ import Testing
             replica.propose(batch("small"), .committed) { _ in }
             cluster.settle()
         }
+        for _ in 0..<500 where !replica.isLogSoonFull { add() }
+        for _ in 0..<30 { add() }
+        #expect(replica.isLogSoonFull && !replica.isLogNearlyFull)
         for _ in 0..<500 where !replica.isLogNearlyFull { add() }
         for _ in 0..<50 { add() }
         #expect(replica.isLogNearlyFull && replica.applied == replica.log.lastIndex)
