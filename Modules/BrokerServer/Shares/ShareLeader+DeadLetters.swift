@@ -42,16 +42,35 @@ struct ShareDeadLetters: Sendable {
             let found =
                 within.isEmpty ? [:] : Self.records(in: bytes, header, wanted: within, &unpacked)
             for run in within.map({ $0.part(from: first, through: end) }) {
-                for offset in run.first...run.last {
-                    var letter = origin
-                    (letter.offset, letter.deliveries) = (offset, Int(run.deliveries))
-                    if case .dead(let failure) = run.state { letter.reason = failure.reason }
-                    guard add(letter, found, header) else { return }
-                    last = offset
-                }
+                guard add(run, origin, found, header) else { return }
             }
             last = end
         }
+    }
+
+    /// Makes letters that only say where their records were, for the offsets up to `end`.
+    init(ofDamaged runs: [ShareRun], through end: Int64, from origin: DeadLetter) {
+        last = (runs.first?.first ?? 0) - 1
+        for run in runs where run.first <= end {
+            guard add(run.part(from: run.first, through: end), origin, nil, nil) else { return }
+        }
+    }
+
+    /// Adds the letters of a run in one batch; false if some have to wait for the next batch.
+    private mutating func add(
+        _ run: ShareRun,
+        _ origin: DeadLetter,
+        _ found: [Int64: Stored]?,
+        _ header: RecordBatchHeader?
+    ) -> Bool {
+        for offset in run.first...run.last {
+            var letter = origin
+            (letter.offset, letter.deliveries) = (offset, Int(run.deliveries))
+            if case .dead(let failure) = run.state { letter.reason = failure.reason }
+            guard add(letter, found, header) else { return false }
+            last = offset
+        }
+        return true
     }
 
     /// Adds the letter of one offset; false if it has to wait for the next batch.
@@ -61,7 +80,7 @@ struct ShareDeadLetters: Sendable {
     private mutating func add(
         _ letter: DeadLetter,
         _ found: [Int64: Stored]?,
-        _ header: RecordBatchHeader
+        _ header: RecordBatchHeader?
     ) -> Bool {
         var letter = letter
         var record = Record(key: nil, value: nil)
@@ -80,7 +99,9 @@ struct ShareDeadLetters: Sendable {
         } else {
             letter.reason += "; the record cannot be read" + DeadLetter.withoutContent
         }
-        letter.timestamp = header.appendTime ?? header.baseTimestamp &+ record.timestampDelta
+        if let header {
+            letter.timestamp = header.appendTime ?? header.baseTimestamp &+ record.timestampDelta
+        }
         record.headers = letter.headers(after: record.headers)
         let size = Self.size(of: record)
         guard records.isEmpty || bytes + size <= Self.bytesMax else { return false }
@@ -152,11 +173,16 @@ extension ShareFailure {
 extension ShareLeader {
     /// So many offsets are read at a time.
     private static let lettersMax: Int64 = 1_000
+    /// How long a record must seem damaged before its letter goes without it: a read may go wrong.
+    private static let damageMilliseconds: Int64 = 60_000
 
     /// Writes the next dead letters of a group, unless some are being written.
     func writeDeadLetters(of group: String) {
         guard let partition, !writingLetters.contains(group) else { return }
-        guard partition.shares.groups[group]?.runs.contains(where: \.isDead) == true else { return }
+        guard partition.shares.groups[group]?.runs.contains(where: \.isDead) == true else {
+            if !damagedSince.isEmpty { damagedSince[group] = nil }
+            return
+        }
         writingLetters.insert(group)
         service.letterTurns.add(turn(of: group))
     }
@@ -181,6 +207,7 @@ extension ShareLeader {
             let committed = partition.shares.groups[group],
             let first = committed.runs.first(where: \.isDead)?.first
         else {
+            damagedSince[group] = nil
             endLetters(of: group)
             return false
         }
@@ -220,9 +247,12 @@ extension ShareLeader {
             below: partition.highWatermark.rawValue,
             bytesMax: 1 << 20
         ) { [self] result in
+            if case .failure(.corruptMessage) = result {
+                return passDamage(runs, of: group, from: origin, to: target, whenMade: whenMade)
+            }
+            damagedSince[group] = nil
             guard case .success(let bytes) = result, bytes.readableBytes > 0 else {
-                whenMade()
-                return postpone(group, "the record at offset \(first) cannot be read")
+                return postpone(group, unread: first, whenMade)
             }
             service.makeElsewhere({ ShareDeadLetters(of: runs, in: bytes, from: origin) }) {
                 [self] in
@@ -231,6 +261,36 @@ extension ShareLeader {
             }
         }
         return true
+    }
+
+    /// Writes letters without content for a batch of the only copy that stays damaged.
+    ///
+    /// Nobody can repair it, and all later letters would wait until it is deleted.
+    private func passDamage(
+        _ runs: [ShareRun],
+        of group: String,
+        from origin: DeadLetter,
+        to topic: String,
+        whenMade: @escaping () -> Void
+    ) {
+        let (first, now) = (runs.first?.first ?? 0, service.now.uptime)
+        let since = damagedSince[group] ?? now
+        damagedSince[group] = since
+        guard now - since >= Self.damageMilliseconds, let partition else {
+            return postpone(group, unread: first, whenMade)
+        }
+        partition.findDamagedBatch(holding: first) { [self] last in
+            guard let last else { return postpone(group, unread: first, whenMade) }
+            let letters = ShareDeadLetters(ofDamaged: runs, through: last, from: origin)
+            send(letters, for: runs, of: group, to: topic)
+            whenMade()
+        }
+    }
+
+    /// Ends a turn in which the record at an offset could not be read.
+    private func postpone(_ group: String, unread offset: Int64, _ endTurn: () -> Void) {
+        endTurn()
+        postpone(group, "the record at offset \(offset) cannot be read")
     }
 
     /// Why it is of no use to make letters now; nil if nothing is known against it.

@@ -25,6 +25,8 @@ final class ShareLeader {
     var firstEnds: [String: Int64] = [:]
     /// The groups whose dead letters are being written, or wait in ``LetterTurns``.
     var writingLetters: Set<String> = []
+    /// The uptime since which every read for a group's dead letters has met damage.
+    var damagedSince: [String: Int64] = [:]
     /// The uptime before which `tick` has nothing to do for a group, unless its runs change.
     ///
     /// Each of 200 groups may leave 20,000 runs behind, in every partition.

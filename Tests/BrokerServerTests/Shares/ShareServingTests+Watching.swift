@@ -1,8 +1,10 @@
 import ActivityLog
+import Disk
 import KafkaProtocol
 import LogCapture
 import Model
 import NIOCore
+import RecordBatch
 import Telemetry
 import Testing
 
@@ -93,6 +95,49 @@ extension ShareServingTests {
             } >= 2
         }
         #expect(broker.log.texts.count { $0.contains("are not written yet") } == 1)
+        try await broker.stop()
+    }
+
+    @Test func `damage in the only copy holds up dead letters for only a minute`() async throws {
+        let (first, client) = try await start(topic: ["martlet.dead.letter.topic": "dead"])
+        for values in [["before"], ["stricken", "beside"], ["behind"]] {
+            try await produce(client, testBatch(values))
+        }
+        let member = try await ShareMember("1", first)
+        #expect(try await member.fetch().count == 4)
+        #expect(try await member.say(.init(0...3, .reject)) == KafkaError.none)
+        try await first.stop()
+        for path in first.files.paths where path.hasSuffix(".log") {
+            let bytes = first.files.contents(of: path) ?? []
+            guard let place = bytes.firstRange(of: Array("stricken".utf8)) else { continue }
+            #expect(first.files.flipBit(of: path, at: place.lowerBound * 8))
+        }
+        let broker = try await TestBroker.start(after: first)
+        func written() async throws -> Int {
+            try await broker.reference.run {
+                Int($0.metrics.registry.value(.shareRecords, ["event": "dead_letter"]) ?? 0)
+            }
+        }
+        try await broker.createTopic("dead", partitions: 1)
+        try await eventually("the damage is met") {
+            try await broker.reference.run { broker in
+                broker.shard.shares.leaders.values.contains { !$0.damagedSince.isEmpty }
+            }
+        }
+        #expect(try await written() == 1)
+        try await broker.reference.run { broker in
+            let clock = broker.shard.shares.uptimeClock
+            broker.shard.shares.uptimeClock = { clock() + 60_000 }
+        }
+        try await eventually("all letters are written") { try await written() == 4 }
+        let reader = try await broker.client()
+        let found = try await ServingTests.fetch(reader, ServingTests.fetchRequest("dead", 0))
+        let letters: [Record] = ShareMember.records(found.records).map { $0.1 }
+        let values: [[UInt8]?] = [Array("before".utf8), nil, nil, Array("behind".utf8)]
+        #expect(letters.map(\.value) == values)
+        let histories = letters.compactMap { DeadLetter($0.headers) }
+        #expect(histories.compactMap(\.offset) == [0, 1, 2, 3])
+        #expect(histories.count { $0.reason.hasSuffix(DeadLetter.withoutContent) } == 2)
         try await broker.stop()
     }
 
