@@ -261,6 +261,7 @@ struct Explain: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
+        try user.checkSpelling()
         guard resource.pattern == .literal, resource.resource.name != AccessRule.wildcard else {
             throw ValidationError("name one resource, not many")
         }

@@ -8,6 +8,8 @@ struct PrincipalArgument: ExpressibleByArgument {
     let name: String
     /// Whether it was typed like `user:app` or `Group:staff`.
     private let hasWrongType: Bool
+    /// Whether it was typed without `User:`, and with a blank at its beginning or end.
+    private let hasOuterBlank: Bool
 
     /// As rules have it.
     var text: String { Principal(name).description }
@@ -21,16 +23,29 @@ struct PrincipalArgument: ExpressibleByArgument {
         let (principal, lower) = (Principal(text: text), text.lowercased())
         name = principal?.name ?? text
         hasWrongType = principal == nil && (lower.hasPrefix("user:") || lower.hasPrefix("group:"))
+        let ends: [Character?] = [text.first, text.last]
+        hasOuterBlank = principal == nil && ends.contains { $0?.isWhitespace == true }
     }
 
-    /// Refuses names such as `app*` and `user:app`: the rule would not hold for those meant.
-    func checkIsOneName() throws {
+    /// Refuses names such as `user:app` and `app `, which look like that of another user.
+    func checkSpelling() throws {
         if hasWrongType {
             throw ValidationError(
                 "'\(name)': write a user as NAME or User:NAME; there are no groups of users. If "
                     + "all of this is the name, write '\(text)'"
             )
         }
+        if hasOuterBlank {
+            throw ValidationError(
+                "'\(name)' begins or ends with a blank. If that is part of the name, write "
+                    + "'\(text)'"
+            )
+        }
+    }
+
+    /// Also refuses names such as `app*`: the rule would not hold for those meant.
+    func checkIsOneName() throws {
+        try checkSpelling()
         guard name != "*", name.hasSuffix("*") else { return }
         throw ValidationError("'\(name)': a rule is for one user, or for everybody with '*'")
     }

@@ -54,6 +54,22 @@ extension ClusterTests {
             #expect(full.errors.contains("cannot write"), "\(full.report)")
         }
 
+        @Test(arguments: [
+            "deny 'app ' --read t", "allow ' app' --read t", "explain 'app ' read t",
+            "explain user:app read t",
+        ])
+        func `a user that only looks like another is refused`(_ words: String) async throws {
+            let acl = try await run("acl", "$verb \(words) \(Self.nobody)")
+            #expect(acl.exit == .status(64), "\(acl.report)")
+            #expect(acl.errors.contains("write 'User:"), "\(acl.report)")
+        }
+
+        @Test(arguments: ["deny 'User:app ' --read t", "remove 'app ' --all"])
+        func `a user with a blank can still be named`(_ words: String) async throws {
+            let acl = try await run("acl", "$verb \(words) \(Self.nobody)")
+            #expect(acl.exit == .status(69), "\(acl.report)")
+        }
+
         @Test func `a state that no group can have is refused`() async throws {
             let list = try await run("group", "$verb list --state Stabel \(Self.nobody)")
             #expect(list.exit == .status(64) && list.errors.contains("Stable"), "\(list.report)")
