@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import Simulation
 
 /// Runs simulated clusters from seeds.
@@ -16,10 +17,22 @@ struct Simulate: AsyncParsableCommand {
 
     static func main() async {
         // `martlet help` asks every verb for one line.
-        if CommandLine.arguments.dropFirst() == ["--summary"] {
-            return print(configuration.abstract)
+        let words = CommandLine.arguments.dropFirst()
+        if words == ["--summary"] { return print(configuration.abstract) }
+        // The parser would not notice that its help could not be written.
+        if words == ["--help"] || words == ["-h"] {
+            print(helpMessage())
+        } else {
+            await main(nil)
         }
-        await main(nil)
+        if fflush(nil) != 0, errno != EPIPE {
+            Self.exit(withError: WriteFailure(reason: String(cString: strerror(errno))))
+        }
+    }
+
+    private struct WriteFailure: Error, CustomStringConvertible {
+        let reason: String
+        var description: String { "cannot write: \(reason)" }
     }
 
     @Argument(help: "The seed, or the first of several.")

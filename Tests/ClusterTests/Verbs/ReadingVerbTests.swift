@@ -45,7 +45,9 @@ extension ClusterTests {
             #expect(left.output == "143\nold\n", "\(left.report)")
         }
 
-        @Test(arguments: ["martlet", "martlet-topic", "brokerd", "martlet-activatord"])
+        @Test(arguments: [
+            "martlet", "martlet-topic", "brokerd", "martlet-activatord", "martlet-simulate",
+        ])
         func `a help that cannot be written is no success`(_ program: String) async throws {
             let help = "'\(try Places.product(program))' --help"
             let full = try await run("topic", "\(help); \(help) > /dev/full")
