@@ -16,7 +16,7 @@ import Telemetry
 ///
 /// Each part has one duty; handlers ask the part that they need. Those made in the initializer know
 /// only what they are given there. The lazy ones know the whole broker.
-/// - Thread: everything on `eventLoop`; `reference` is the way in from elsewhere.
+/// - Thread: everything on `eventLoop`; a `BrokerReference` is the way in from elsewhere.
 public final class Broker {
     /// What the settings say.
     public let options: BrokerOptions
@@ -176,9 +176,6 @@ public final class Broker {
         shard.transactionVerifier = verifications
         producerIDs.reservedEnd = { [metadata] in metadata.cluster.nextProducerID }
     }
-
-    /// The broker as other threads may hold it.
-    public var reference: BrokerReference { BrokerReference(self) }
 
     /// The event loop of this shard.
     public var eventLoop: any EventLoop { shard.eventLoop }

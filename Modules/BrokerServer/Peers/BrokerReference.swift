@@ -10,13 +10,6 @@ public struct BrokerReference: Sendable {
     private let brokers: [NIOLoopBound<Broker>]
     private let map: ShardMap
 
-    init(_ broker: Broker) {
-        brokers =
-            broker.others.areNone
-            ? [NIOLoopBound(broker, eventLoop: broker.eventLoop)] : broker.others.brokers
-        map = broker.others.map
-    }
-
     /// Makes one broker of those on several event loops, before any of them has groups.
     ///
     /// - Parameter parts: in the order of the shards; the first one hears the controllers.
