@@ -172,6 +172,7 @@ final class TransactionMarkers: TransactionMarkerSender {
             return fail(delivery, .leaderNotAvailable)
         }
         let (marker, group) = (ending.marker, info.group)
+        if delivery.attempts > 0 { failed.noteSent(to: delivery.place) }
         guard leader != broker.options.brokerID else {
             return broker.ask(broker.others.map.shard(of: group)) { broker, answer in
                 broker.end(marker, in: group, completion: answer)
@@ -225,6 +226,7 @@ final class TransactionMarkers: TransactionMarkerSender {
     }
 
     private func ended(_ delivery: Delivery, _ error: KafkaError) {
+        if delivery.attempts > 0 { failed.noteAnswer(from: delivery.place) }
         guard delivery.isWanted() else { return resumeLine(of: delivery) }
         // `invalidProducerEpoch` counts as done: the partition has a newer epoch, so nothing of
         // this one is open there. Without authorization any client can write a newer epoch; if

@@ -43,6 +43,26 @@ import Testing
         #expect(withoutTopic == Array(4..<100) && early == [102])
     }
 
+    @Test func `a line that drains keeps to its share, beside one that gets no answers`() {
+        typealias Place = FailedMarkers<Int>.Place
+        let (freed, silent) = (Place(topic: "t", partition: 0), Place(topic: "t", partition: 1))
+        let limit = FailedMarkers<Int>.underWayMax
+        var failed = FailedMarkers<Int>()
+        for number in 0..<5 * limit { failed.add(number, for: freed, until: .distantFuture) }
+        failed.add(-1, for: silent, until: .distantFuture)
+        for _ in 0..<limit { failed.noteSent(to: silent) }
+        failed.noteSent(to: freed)
+        var (underWay, most, taken) = (1, 1, 0)
+        while underWay > 0 {
+            failed.noteAnswer(from: freed)
+            let next = failed.takeAfterSuccess(in: freed)
+            for _ in next { failed.noteSent(to: freed) }
+            underWay += next.count - 1
+            (most, taken) = (max(most, underWay), taken + next.count)
+        }
+        #expect(most == limit / 2 && taken == 5 * limit)
+    }
+
     @Test func `markers that keep failing do not fill the journal`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }
