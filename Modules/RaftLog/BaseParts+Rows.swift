@@ -2,8 +2,7 @@ import Disk
 import Model
 import RecordBatch
 
-// An only copy cannot take its base from another replica. But all that its rows say stands in its
-// batches, too.
+// All that the rows of a base say stands in its batches, too.
 extension BaseParts {
     /// Whether a file of rows is shorter than a base needs, or nothing of the base can be read.
     func mayLackRows(of base: LogBase) -> Bool {
@@ -77,13 +76,13 @@ extension BaseParts {
 }
 
 extension Recovery {
-    /// Gives a store the base with which its log begins; an only copy gets missing rows back.
+    /// Gives a store the base with which its log begins, and writes missing rows again.
     func loadBase(of folded: FoldedGroup, into store: GroupStore) throws(RaftLogError) {
         let (start, identity) = (folded.state.start, folded.state.identity)
         var base = try LogBase.load(before: start, identity, in: store.directory, files)
         let parts = BaseParts(directory: base.directory, identity: identity, files: files)
-        // Learners are no help: they wait for this base.
-        if folded.state.hasNoOtherVoter, parts.mayLackRows(of: base) {
+        // Even if there are other replicas: they may lack their rows, too.
+        if parts.mayLackRows(of: base) {
             var lacksRoom = false
             store.restoredFiles = try parts.restoreRows(
                 upTo: start.nextOffset,

@@ -9,10 +9,10 @@ import Testing
 
 /// What matters when the records before the logs of many groups are damaged together.
 extension CleanedLogTests {
-    /// Starts a host again without the rows of the records before its log.
-    private func loseRows(of host: HostCluster.Host, _ cluster: HostCluster) throws -> Replica {
+    /// Starts a host again without the records before its log.
+    private func loseBase(of host: HostCluster.Host, _ cluster: HostCluster) throws -> Replica {
         let path = try #require(
-            host.files.paths.first { $0.contains(".base/") && $0.hasSuffix("entries") }
+            host.files.paths.first { $0.contains(".base/") && $0.hasSuffix("log") }
         )
         try host.files.remove(path)
         cluster.kill(host)
@@ -23,7 +23,7 @@ extension CleanedLogTests {
     @Test func `who was asked in vain for damaged records is not asked next`() throws {
         let (cluster, leader) = try started()
         cluster.loses = { BaseMessage.isOne($0) }
-        let replica = try loseRows(of: leader, cluster)
+        let replica = try loseBase(of: leader, cluster)
         var sources: [NodeID] = []
         for _ in 0..<5 {
             try #require(cluster.run { replica.baseFetch != nil })
@@ -42,7 +42,7 @@ extension CleanedLogTests {
             answers += 1
             return answers > 1
         }
-        let replica = try loseRows(of: leader, cluster)
+        let replica = try loseBase(of: leader, cluster)
         try #require(cluster.run { answers > 1 })
         let (fetch, manager) = (try #require(replica.baseFetch), replica.manager)
         try #require(!manager.lastPieces.isEmpty)
@@ -72,7 +72,7 @@ extension CleanedLogTests {
     @Test func `a busy source that asks for the same records is not waited for`() throws {
         let (cluster, leader) = try started()
         cluster.loses = { BaseMessage.isOne($0) }
-        let replica = try loseRows(of: leader, cluster)
+        let replica = try loseBase(of: leader, cluster)
         try #require(cluster.run { replica.baseFetch?.copy != nil })
         let (fetch, manager) = (try #require(replica.baseFetch), replica.manager)
         let host = try #require(cluster.hosts.first { $0.node == fetch.source })
@@ -85,5 +85,26 @@ extension CleanedLogTests {
             _ = cluster.run(ticks: 50) { false }
         }
         #expect(replica.baseFetch !== fetch)
+    }
+
+    @Test(arguments: [2, 3])
+    func `no record is lost if all copies lack their rows`(voters: Int) throws {
+        let (cluster, leader) = try started(voters: voters)
+        let hosts = cluster.hosts.prefix(voters)
+        for host in hosts where host !== leader { #expect(try clean(cluster, host) != nil) }
+        for host in hosts {
+            let path = try #require(
+                host.files.paths.first { $0.contains(".base/") && $0.hasSuffix("entries") }
+            )
+            try host.files.remove(path)
+            cluster.kill(host)
+        }
+        for host in hosts { try cluster.start(host) }
+        #expect(cluster.run { hosts.allSatisfy { cluster.replica($0)?.highWatermark == 40 } })
+        let left = Array(stride(from: 0 as Int64, to: 40, by: 3))
+        for host in hosts {
+            #expect(cluster.replica(host)?.lacksEntries == false)
+            #expect(try offsets(cluster, host) == left)
+        }
     }
 }

@@ -279,7 +279,7 @@ import Testing
     @Test func `damaged records come from replicas that have cleaned further`() throws {
         let (cluster, leader) = try started()
         let path = try #require(
-            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("entries") }
+            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("log") }
         )
         try leader.files.remove(path)
         try addSegment(cluster, leader)
@@ -300,7 +300,7 @@ import Testing
         let (cluster, leader) = try started()
         #expect(cluster.replica(leader)?.cleanedEndOffset == 40)
         let path = try #require(
-            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("entries") }
+            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("log") }
         )
         try leader.files.remove(path)
         cluster.kill(leader)
@@ -316,13 +316,13 @@ import Testing
         #expect(try offsets(cluster, leader) == Self.left)
     }
 
-    @Test(arguments: ["log", "entries"])
-    func `damaged records come from another replica`(ending: String) throws {
+    @Test(arguments: [true, false])
+    func `damaged records come from another replica`(isFileThere: Bool) throws {
         let (cluster, leader) = try started()
         let path = try #require(
-            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix(ending) }
+            leader.files.paths.first { $0.contains(".base/") && $0.hasSuffix("log") }
         )
-        if ending == "log" {
+        if isFileThere {
             leader.files.flipBit(of: path, at: 700)
         } else {
             try leader.files.remove(path)
@@ -330,7 +330,7 @@ import Testing
         cluster.kill(leader)
         try cluster.start(leader)
         let replica = try #require(cluster.replica(leader))
-        if ending == "log" {
+        if isFileThere {
             // Nobody knows before it is read.
             #expect(throws: RaftLogError.self) { try offsets(cluster, leader) }
             let damage = Answer<ByteBuffer>()

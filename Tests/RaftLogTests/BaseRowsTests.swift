@@ -101,14 +101,12 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `missing rows stay missing if a batch is damaged, or others have them`(isAlone: Bool)
-        throws
-    {
+    func `missing rows stay missing if a batch is damaged`(isAlone: Bool) throws {
         let (harness, path) = try Self.thinned(isAlone: isAlone)
         let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
         try harness.close()
         try harness.files.remove(path)
-        if isAlone { #expect(harness.files.flipBit(of: batches, at: 70 * 8)) }
+        #expect(harness.files.flipBit(of: batches, at: 70 * 8))
         let again = try Harness(harness.files)
         #expect(again.groups[1001]?.baseDamage != nil && again.files.contents(of: path) == nil)
     }
