@@ -51,7 +51,7 @@ extension SegmentReader {
         guard let batch = damagedBatch(in: gap, span) else { return nil }
         // The running hash leads through the gap only with the right term.
         for epoch in Set(batch.epochs) {
-            if let rows = tried(gap, in: span, around: (batch, epoch)) { return rows }
+            if let rows = made(gap, in: span, around: (batch, epoch)) { return rows }
         }
         return nil
     }

@@ -175,16 +175,25 @@ extension SegmentReader {
     }
 
     /// The rows of a gap, made of what is around them; nil if that does not fit together.
-    private func made(_ gap: RowGap, in span: GroupView.Span) -> [EntryRow]? {
+    ///
+    /// - Parameter damaged: the one batch that is damaged, if one is, and a term that it may have.
+    func made(
+        _ gap: RowGap,
+        in span: GroupView.Span,
+        around damaged: (batch: DamagedBatch, epoch: Int32)? = nil
+    ) -> [EntryRow]? {
         // Most gaps have only batches, and the side file may be long.
-        if let rows = tried(gap, in: span) { return rows }
+        if let rows = tried(gap, in: span, around: damaged) { return rows }
         let copies = rowCopies(of: gap, in: span)
-        if !copies.isEmpty, let rows = tried(gap, in: span, copies: copies) { return rows }
+        func withCopies(everyTermFrom first: LogIndex?) -> [EntryRow]? {
+            tried(gap, in: span, copies: copies, everyTermFrom: first, around: damaged)
+        }
+        if !copies.isEmpty, let rows = withCopies(everyTermFrom: nil) { return rows }
         guard gap.term > gap.before.term + 1 else { return nil }
-        if let rows = tried(gap, in: span, copies: copies, everyTermFrom: gap.first) { return rows }
+        if let rows = withCopies(everyTermFrom: gap.first) { return rows }
         // The first election of a new group may have found no leader.
         guard gap.first.rawValue == 1 else { return nil }
-        return tried(gap, in: span, copies: copies, everyTermFrom: gap.first + 1)
+        return withCopies(everyTermFrom: gap.first + 1)
     }
 
     /// The rows of a gap under some assumptions; nil if the running hash does not lead through it.
@@ -195,7 +204,7 @@ extension SegmentReader {
     ///     with an only copy, where each start begins a term. Otherwise it is assumed that terms
     ///     without payloads have no entries.
     ///   - damaged: the one batch that is damaged, if one is, and a term that it may have.
-    func tried(
+    private func tried(
         _ gap: RowGap,
         in span: GroupView.Span,
         copies: [LogIndex: [EntryRow]] = [:],
@@ -208,7 +217,12 @@ extension SegmentReader {
         var damagedRow: Int?
         while before.index < gap.last {
             var entry = Entry(term: before.term, index: before.index + 1)
-            if let row = copies[entry.index]?.last(where: { before.isFollowed(by: $0) }) {
+            let fitting = copies[entry.index]?.last { row in
+                guard damagedRow != nil else { return before.isFollowed(by: row) }
+                // Behind a damaged batch the running hash is unknown. It is compared at the end.
+                return row.baseOffset == before.nextOffset && row.term >= before.term
+            }
+            if let row = fitting {
                 rows.append(row)
                 before = LogPoint(after: row)
                 continue

@@ -201,4 +201,37 @@ import Testing
             #expect(row.flags == [])
         }
     }
+
+    /// The first and the last of four terms have two batches, with a note behind each.
+    @Test(arguments: [0, 1, 2, 3])
+    func `a damaged batch among notes and lost rows costs nothing else`(place: Int) throws {
+        let harness = try Harness()
+        let log = try harness.create(1001, isAlone: true)
+        for number in 1...4 {
+            let term = Term(UInt64(number))
+            try harness.append(log, term: term, [nil], commit: log.lastIndex + 1)
+            guard number == 1 || number == 4 else { continue }
+            for seed in [number, number + 1] {
+                try harness.append(log, term: term, [try sealed(seed)], commit: log.lastIndex + 1)
+                let payload = LogCommand.note([UInt8(seed), 2, 3]).payload
+                let entry = Entry(term: term, index: log.lastIndex + 1, payload: payload)
+                let hard = HardState(term: term, vote: log.hardState.vote, commit: entry.index)
+                try harness.submit([
+                    try log.prepare(entries: EntryList([entry]), hardState: hard, snapshot: nil)
+                ])
+            }
+        }
+        let entries = try harness.readAll(log)
+        try harness.close()
+        let files = harness.files
+        try files.remove(try path(files, ".entries"))
+        #expect(files.flipBit(of: try path(files, ".log"), at: (place * 100 + 80) * 8))
+        let again = try Harness(files)
+        let damaged = entries.filter { $0.payload.count >= BatchPayload.bytesMin }[place]
+        for entry in entries {
+            let found = try? read(again, entry.index)?.get()
+            let wanted: [Entry]? = entry.index == damaged.index ? nil : [entry]
+            #expect(found == wanted, "\(entry.index)")
+        }
+    }
 }
