@@ -1,4 +1,5 @@
 import Disk
+import Model
 import Synchronization
 
 /// Files that are open for reading, the least recently used ones closed first.
@@ -11,6 +12,12 @@ final class FileCache: Sendable {
         var ending: String
     }
 
+    /// A segment and the first entry of a gap in its rows.
+    struct GapKey: Hashable {
+        var segment: UInt64
+        var first: LogIndex
+    }
+
     private struct State {
         var files: [Key: (file: any OpenFile, use: UInt64)] = [:]
         var uses: UInt64 = 0
@@ -21,6 +28,10 @@ final class FileCache: Sendable {
     ///
     /// A read wants only a few hundred rows. But to verify one, all rows of its gap must be made.
     let madeRows = Mutex<(segment: UInt64, rows: [EntryRow])?>(nil)
+    /// The same for short gaps with side payloads: each costs a search of the whole side file.
+    let madeShortGaps = Mutex<[GapKey: [EntryRow]]>([:])
+    /// So many of them are kept: 2 MiB if each is a block of the disk, and 16 MiB at most.
+    static let shortGapsMax = 512
     /// Where the files are.
     let store: any FileStore
     private let countMax: Int
@@ -36,6 +47,7 @@ final class FileCache: Sendable {
     /// Lets go of the files whose paths begin so: their space is free only when nobody holds them.
     func forget(_ prefix: String) {
         madeRows.withLock { $0 = nil }
+        madeShortGaps.withLock { $0 = [:] }
         let forgotten = state.withLock { state in
             let forgotten = state.files.filter { $0.value.file.path.hasPrefix(prefix) }
             for key in forgotten.keys { state.files[key] = nil }

@@ -161,16 +161,26 @@ extension SegmentReader {
         return made(gap, in: span) ?? []
     }
 
-    /// The rows of a gap; those of the last long gap are kept, and used while they fit both ends.
+    /// The rows of a gap; those that were costly to make are kept, and used while they fit it.
     private func madeOnce(_ gap: RowGap, in span: GroupView.Span) -> [EntryRow]? {
         if let (segment, rows) = files.madeRows.withLock({ $0 }), segment == span.id,
-            let first = rows.first, let last = rows.last,
-            gap.before.isFollowed(by: first), gap.ends(with: LogPoint(after: last))
+            gap.isFilled(by: rows)
         {
             return rows
         }
+        let key = FileCache.GapKey(segment: span.id, first: gap.first)
+        if let rows = files.madeShortGaps.withLock({ $0[key] }), gap.isFilled(by: rows) {
+            return rows
+        }
         guard let rows = made(gap, in: span) else { return nil }
-        if rows.count > Self.rowsAtOnce { files.madeRows.withLock { $0 = (span.id, rows) } }
+        if rows.count > Self.rowsAtOnce {
+            files.madeRows.withLock { $0 = (span.id, rows) }
+        } else if rows.contains(where: { $0.flags.contains(.side) }) {
+            files.madeShortGaps.withLock { gaps in
+                if gaps.count >= FileCache.shortGapsMax { gaps = [:] }
+                gaps[key] = rows
+            }
+        }
         return rows
     }
 
@@ -434,6 +444,12 @@ struct RowGap {
         case .followed(let row): place.isFollowed(by: row)
         case .place(let end): place == end
         }
+    }
+
+    /// Whether the running hash joins some rows to both of its ends.
+    func isFilled(by rows: [EntryRow]) -> Bool {
+        guard let head = rows.first, let tail = rows.last else { return false }
+        return before.isFollowed(by: head) && ends(with: LogPoint(after: tail))
     }
 
     /// Rows that keep the places of entries of which nothing else is known.

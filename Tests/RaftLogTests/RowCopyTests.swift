@@ -85,6 +85,25 @@ import Testing
         #expect(try reader.rows(from: 9, count: 1, in: span).first?.isCommand == true)
     }
 
+    @Test func `short gaps are not made anew for each read`() throws {
+        let (files, _) = try closed(terms: [1, 4, 9], hasNotes: true)
+        let notes: [LogIndex] = [2, 6, 9]
+        for index in notes {
+            let position = Int(SegmentPath.rowPosition(index, first: 1))
+            #expect(files.flipBit(of: path("entries"), at: position * 8))
+        }
+        let span = GroupView.Span(first: 1, last: 11, firstOffset: 0)
+        let store = try #require(try Harness(files).directory.writer.store(of: 1001))
+        let view = store.view.withLock { $0 }
+        let reader = SegmentReader(view: view, files: FileCache(files: files, countMax: 4))
+        let rows = try reader.rows(from: 1, count: 11, in: span)
+        #expect(rows.filter(\.isCommand).map(\.index.rawValue) == [2, 3, 6, 7, 9, 10])
+        // Nothing could be made without the copies.
+        #expect(files.replaceContents(of: path("side"), with: []))
+        reader.files.forget(key: reader.source(span, "side").key)
+        #expect(try reader.rows(from: 1, count: 11, in: span) == rows)
+    }
+
     @Test func `no single damaged row costs an entry`() throws {
         for place in 0..<11 {
             let (files, written) = try closed(terms: [1, 4, 9], hasNotes: true)
