@@ -379,7 +379,8 @@ enum LogLines {
     static func baseDamaged(_ replica: Replica, _ reason: String, _ logger: Logger) {
         let outcome =
             replica.isOnlyCopy
-            ? "there is no other copy: readers get an error there and can go on behind it"
+            ? "there is no other copy: readers get an error there and can go on behind it. "
+                + "Moves and compactions may wait: see A BROKEN DISK in martlet-operations(7)"
             : "they are fetched from another replica"
         logger.error(
             """

@@ -173,11 +173,20 @@ extension LogDirectory {
         let row = try? reader.readBase(base) { reader throws(RaftLogError) in
             try reader.row(at: index)
         }
+        var last = index
         if let row {
             damage = DamagedEntry(row, path: base.directory, reason: reason)
+            var inBase = reader
+            inBase.view = base.view
+            // A lost row does not tell its offsets: only those of its whole gap are known.
+            if row.flags.contains(.lost), let span = base.view.span(holding: index),
+                case .entryDamaged(let gap) = inBase.lost(row, in: span)
+            {
+                (damage, last) = (gap, max(gap.last, index))
+            }
         }
         slice.finding = .damage(.baseDamaged(damage))
-        slice.next = ScrubPlace(before: index + 1)
+        slice.next = ScrubPlace(before: last + 1)
         slice.next?.base = base.mark
         return slice
     }

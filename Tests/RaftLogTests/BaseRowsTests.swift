@@ -168,6 +168,29 @@ import Testing
         #expect(throws: RaftLogError.self) { try harness.clean() }
     }
 
+    @Test func `a scrub names all offsets of batches whose rows are lost`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
+        let size = try #require(harness.files.contents(of: batches)).count
+        #expect(harness.files.flipBit(of: batches, at: (size - 3) * 8))
+        Self.damage(rows: 6..<Self.rowCount, of: path, in: harness)
+        var ends: [Offset] = []
+        var next: ScrubPlace? = ScrubPlace(before: 0)
+        while let place = next {
+            let done = Box<Result<ScrubbedSlice, RaftLogError>>()
+            harness.directory.scrub(1001, from: place, through: 1_000, bytesMax: 1 << 20) {
+                done.set($0)
+            }
+            harness.run()
+            let slice = try #require(done.value).get()
+            if case .damage(.baseDamaged(let damage))? = slice.finding {
+                ends.append(damage.nextOffset)
+            }
+            next = slice.next
+        }
+        #expect(ends == [30])
+    }
+
     @Test func `rows that the disk refuses to read are made again`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
         try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
