@@ -101,6 +101,16 @@ extension Replica {
         }
     }
 
+    /// Reads an entry that the writer has given up, so that it is told of and repaired.
+    fileprivate func readGivenUp(_ index: LogIndex) {
+        let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
+        let loop = manager.eventLoop
+        directory.readEntries(id, from: index, to: index + 1, maxBytes: 1) { result in
+            guard case .failure(let error) = result, case .entryDamaged = error else { return }
+            loop.execute { bound.value.readFailed(error) }
+        }
+    }
+
     private func takeTry(_ result: Result<Void, RaftLogError>) {
         guard case .failure(let error) = result, isWorthWatching(error), var read = failedRead
         else {
@@ -159,6 +169,16 @@ extension RaftManager {
         replica.failedRead?.nextTry = ticks + FailedRead.pauseTicks
         if replica.failsToRead { declineToLead(replica) }
         if !read.isReading { replica.readAgain(read.place) }
+    }
+
+    /// Sees to damage that the writers have met; done at every tick.
+    func readGivenUpBatches() {
+        for storage in storages {
+            for (group, indexes) in storage.log.takeGivenUp(ofShard: shard.number) {
+                guard let replica = table[group], !replica.isSuspect else { continue }
+                for index in indexes { replica.readGivenUp(index) }
+            }
+        }
     }
 
     /// Keeps all leaderships away from a directory; to be called regularly while its reads hang.

@@ -54,6 +54,7 @@ extension RaftManager {
         tickHandovers()
         leaveSlowLink()
         tickLines()
+        readGivenUpBatches()
         summarizeDamage()
         // Once for all shards: each time costs the writer some writes.
         let unsettled = shard.common.mustSettle(hasSubmitted, shard)

@@ -64,7 +64,10 @@ extension GroupStore {
         }
         // Then this batch is damaged, and nothing else.
         bytes += [UInt8](repeating: 0, count: entry.row.length - bytes.count)
-        if Checksum.crc(bytes) != entry.row.payloadCRC { moved.row.flags.insert(.damaged) }
+        if Checksum.crc(bytes) != row.payloadCRC {
+            moved.row.flags.insert(.damaged)
+            writer.givenUp.add(row.index, of: identity.group)
+        }
         moved.payload = Payload(bytes)
         return moved
     }

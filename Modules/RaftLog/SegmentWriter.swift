@@ -10,6 +10,8 @@ final class SegmentWriter {
     let context: SegmentContext
     let segmentBytesMax: UInt64
     let reused: ReusedFiles
+    /// Unlike the rest, this may be used on any thread.
+    let givenUp = GivenUpBatches()
     var cluster: ClusterID
     private let partitions: String
     private let dirtyFilesMax: Int

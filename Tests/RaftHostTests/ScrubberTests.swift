@@ -191,4 +191,26 @@ import Testing
         host.files.flipBit(of: path, at: 5000 * 8)
         #expect(cluster.run(ticks: 600) { cluster.replica(host)?.lacksEntries == false })
     }
+
+    @Test func `a batch that the writer gives up is named without any scrub`() throws {
+        let cluster = HostCluster(hosts: 1)
+        cluster.configure = { _, log in log.referencedBytesMin = 2000 }
+        try cluster.startGroup()
+        let host = try #require(cluster.waitForLeader())
+        let replica = try #require(cluster.replica(host))
+        host.manager?.allowReferences()
+        func write() {
+            replica.propose(batch(String(repeating: "x", count: 3000)), .committed) { _ in }
+            cluster.settle()
+        }
+        write()
+        write()
+        // The second batch stands in its segment, and its row follows before the third one.
+        let rows = try #require(host.files.paths.first { $0.hasSuffix(".entries") })
+        host.files.breakSector(of: rows, at: 0)
+        host.files.failRead(path: try path(host), times: 2)
+        write()
+        #expect(cluster.run { replica.lacksEntries })
+        #expect(host.log.texts.contains { $0.contains("offsets 1 to 1) is damaged") })
+    }
 }
