@@ -250,14 +250,19 @@ extension RaftManager {
             return receive(snapshot, for: replica, hasBase: true)
         }
         fetch.isBusy = true
-        let bound = NIOLoopBound(replica, eventLoop: eventLoop)
+        let bound = NIOLoopBound((replica, fetch), eventLoop: eventLoop)
         let loop = eventLoop
         replica.directory.replaceBase(by: copy) { result in
             loop.execute {
-                let replica = bound.value
+                let (replica, fetch) = bound.value
                 replica.log.adoptBeginning()
-                guard case .success = result else { return replica.failBaseFetch() }
-                replica.endBaseFetch()
+                // A snapshot may have begun another fetch meanwhile, which must go on.
+                let isCurrent = replica.baseFetch === fetch
+                guard case .success = result else {
+                    if isCurrent { replica.failBaseFetch() }
+                    return
+                }
+                if isCurrent { replica.endBaseFetch() }
                 replica.isBaseDamaged = false
                 replica.repairs.wantsWholeBase = false
                 replica.repairs.failedFetches = 0

@@ -107,4 +107,22 @@ extension CleanedLogTests {
             #expect(try offsets(cluster, host) == left)
         }
     }
+
+    @Test func `the end of a repair does not end a fetch that has begun meanwhile`() throws {
+        let (cluster, leader) = try started()
+        let replica = try loseBase(of: leader, cluster)
+        cluster.loses = { _ in
+            if replica.baseFetch?.copy != nil { leader.isDiskStuck = true }
+            return false
+        }
+        try #require(cluster.run(ticks: 500) { replica.baseFetch?.isWhole == true })
+        // As when a snapshot arrives.
+        let next = BaseFetch(nil, from: replica.nodeID)
+        replica.baseFetch = next
+        cluster.loses = { _ in false }
+        leader.isDiskStuck = false
+        cluster.settle()
+        #expect(!replica.isBaseDamaged)
+        #expect(replica.baseFetch === next)
+    }
 }
