@@ -286,7 +286,10 @@ let verbs: [Target] = [
     verb("audit", ["JournalHistory", "KafkaClient", "Model"]),
     verb(
         "cert",
-        ["Certificates", "KafkaClient", "Model", "Settings", "TLS", nioCore, nioPosix, nioSSL]
+        [
+            "Certificates", "HostNames", "KafkaClient", "Model", "Settings", "TLS", nioCore,
+            nioPosix, nioSSL,
+        ]
     ),
     verb("user", ["KafkaClient", "Model"]),
     verb("topic", ["KafkaClient", "KafkaProtocol", "Model", "Settings"]),

@@ -20,8 +20,8 @@ public enum ProcessLimits {
     /// Files that a daemon needs; of fewer, its listeners may leave too few for the log.
     static let openFilesMin = 1024
 
-    /// Threads that a daemon needs: its own, and in its two pools one for each processor, of which
-    /// no more than some are ever busy.
+    /// Threads that a daemon needs: its own, and in its pools one for each processor, of which no
+    /// more than some are ever started or busy.
     static var threadsMin: Int { 16 + 2 * min(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 16) }
 
     /// How many files the process may have open at a time; daemons raise their own limit to it.

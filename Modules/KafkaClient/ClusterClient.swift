@@ -1,11 +1,11 @@
+import HostNames
 import KafkaProtocol
 public import Model
 import NIOCore
-import NIOPosix
 
 /// A client of one cluster.
 ///
-/// Everything happens on one of NIO's shared event loops. `close()` ends the connections, and what
+/// Everything happens on one of the shared event loops. `close()` ends the connections, and what
 /// is asked afterwards fails with ``KafkaClientError/closed``.
 public final class ClusterClient: Sendable {
     /// How the client behaves.
@@ -15,7 +15,7 @@ public final class ClusterClient: Sendable {
 
     /// Makes a client; nothing is connected before the first call.
     public init(bootstrap: [Address], options: ClientOptions = ClientOptions()) {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let loop = SharedThreads.loops.next()
         self.loop = loop
         self.options = options
         self.core = .makeBoxSendingValue(

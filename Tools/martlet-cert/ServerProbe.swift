@@ -1,4 +1,5 @@
 import Certificates
+import HostNames
 import Model
 import NIOCore
 import NIOPosix
@@ -24,7 +25,7 @@ enum ServerProbe {
         settings.trustRoots = .certificates([])
         settings.verifySignatureAlgorithms = TLSSignatures.numbers.map(SignatureAlgorithm.init)
         let context = try NIOSSLContext(configuration: settings)
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let loop = SharedThreads.loops.next()
         let answer = loop.makePromise(of: [NIOSSLCertificate].self)
         let limit = loop.scheduleTask(in: patience) {
             answer.fail(

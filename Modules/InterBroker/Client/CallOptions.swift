@@ -1,9 +1,9 @@
 public import CoreMetrics
+import HostNames
 public import InterBrokerProtocol
 public import Logging
 public import Model
 public import NIOCore
-import NIOPosix
 
 /// Who calls: the common fields of its requests.
 public struct InterBrokerCaller: Sendable {
@@ -75,7 +75,7 @@ public struct CallOptions: Sendable {
     /// How long the whole call may take, including the connection; 30 s.
     public var deadline: Duration = .seconds(30)
     /// The event loops for the connection.
-    public var group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
+    public var group: any EventLoopGroup = SharedThreads.loops
     /// The address from which to call, see ``sourceAddress(advertised:listener:)``.
     ///
     /// If it is nil or does not belong to this machine, the kernel chooses.

@@ -23,7 +23,7 @@ public func connectToSpecificBroker(
     timeout: Duration = .seconds(10),
     expecting server: ExpectedPeer? = nil,
     from source: SocketAddress? = nil,
-    on group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
+    on group: any EventLoopGroup = SharedThreads.loops
 ) async throws(InterBrokerError) -> BrokerConnection {
     guard !address.isEmpty else { throw .missingAddress }
     guard let parsed = Address(address) else {

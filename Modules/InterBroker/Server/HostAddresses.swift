@@ -40,6 +40,12 @@ actor HostAddresses {
         pool.start()
         return pool
     }()
+    /// The threads that look up hosts of members.
+    private static let membersThreads: NIOThreadPool = {
+        let pool = NIOThreadPool(numberOfThreads: SharedThreads.count)
+        pool.start()
+        return pool
+    }()
 
     private let lookUp: LookUp
     private let called: HostLookUps
@@ -162,7 +168,7 @@ actor HostAddresses {
         if let running = lookUps[host] { return running }
         let lookUp = lookUp
         let task = Task {
-            let found = try? await NIOThreadPool.singleton.runIfActive { lookUp(host) }
+            let found = try? await Self.membersThreads.runIfActive { lookUp(host) }
             // If the look-up fails, the known addresses stay.
             let known = self.entries[host]?.addresses ?? []
             self.entries[host] = Entry(addresses: (found ?? nil) ?? known, time: now)
