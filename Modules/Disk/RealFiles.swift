@@ -62,10 +62,25 @@ public struct RealFiles: FileStore {
     public func room(of directory: String) throws(DiskError) -> DiskRoom {
         var status = statvfs()
         guard statvfs(directory, &status) == 0 else { throw DiskError(.room, directory, errno) }
+        return Self.room(in: status)
+    }
+
+    /// The room that an answer of the kernel stands for; no more than 8 EiB.
+    static func room(in status: statvfs) -> DiskRoom {
         let unit = UInt64(status.f_frsize)
-        let free = UInt64(status.f_bavail)
+        let blocks = UInt64(status.f_blocks)
+        var free = UInt64(status.f_bavail)
+        // Some servers count below zero once root has used what is kept for it.
+        if free > blocks, free > UInt64(Int64.max) { free = 0 }
         // As df counts: what is kept for root is neither used nor free.
-        let used = UInt64(status.f_blocks) - min(UInt64(status.f_blocks), UInt64(status.f_bfree))
+        var used = blocks - min(blocks, UInt64(status.f_bfree))
+        // Some say "no limit" with the largest number. The free share stays as it is.
+        let bytesMax: UInt64 = 1 << 63
+        let blocksMax = bytesMax / max(1, unit)
+        while used > blocksMax || free > blocksMax - used {
+            used /= 2
+            free /= 2
+        }
         return DiskRoom(
             bytesFree: free * unit,
             bytesTotal: (used + free) * unit,
