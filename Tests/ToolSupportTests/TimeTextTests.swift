@@ -28,13 +28,24 @@ private let now: Int64 = 1_766_340_294_007
         #expect(abs(noon - 1_766_318_400_000) <= 14 * 3_600_000)
     }
 
+    @Test func `an hour that comes twice is the first one`() {
+        // At 0 the clocks are put back from 03:00 to 02:00.
+        func autumn(_ seconds: Int) -> Int { seconds < 0 ? 7_200 : 3_600 }
+        let moments = [-1_800, 0, 1_800, 3_599, 3_600]
+        let firsts = moments.map { TimeText.firstOccurrence(of: $0, ahead: autumn) }
+        #expect(firsts == [-1_800, -3_600, -1_800, -1, 3_600])
+        func spring(_ seconds: Int) -> Int { seconds < 0 ? 3_600 : 7_200 }
+        let same = moments.map { TimeText.firstOccurrence(of: $0, ahead: spring) }
+        #expect(same == moments)
+    }
+
     @Test(
         arguments: [
             "", "@", "-", "-5", "-m", "--5m", "-5y", "5m", "2025-12-21", "@2025-02-31",
             "@2025-13-01",
             "@2025-12-21T25:00", "@2025-12-21T10:60", "@1969-01-01T00:00Z", "@99999999999999999999",
             "-99999999999999999999s", "-9223372036854775807w", "-9999w", "@2025-12-21T10:00+2",
-            "@-5", "@1766340294",
+            "@-5", "@1766340294", "@2025-12-21T10:00+02:90",
         ]
     )
     func `what is no time is none`(text: String) {

@@ -49,7 +49,7 @@ public enum TimeText {
         let form =
             #/
             (\d{4})-(\d\d)-(\d\d)
-            (?:[T\x20](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)?(Z|[+\-]\d\d:\d\d)?)?
+            (?:[T\x20](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)?(Z|[+\-]\d\d:[0-5]\d)?)?
             /#
         guard let match = text.wholeMatch(of: form)?.output else { return nil }
         func number(_ part: Substring?) -> Int32 { part.flatMap { Int32($0) } ?? 0 }
@@ -63,7 +63,8 @@ public enum TimeText {
         // The C library decides whether it is summer.
         parts.tm_isdst = -1
         let given = parts
-        let seconds = match.8 == nil ? mktime(&parts) : timegm(&parts)
+        var seconds = match.8 == nil ? mktime(&parts) : timegm(&parts)
+        if match.8 == nil { seconds = firstOccurrence(of: seconds, ahead: zoneOffset(at:)) }
         // It would take the 31st of February for a day in March; an hour that a change of the
         // clocks leaves out is the next one.
         guard given.tm_mon == parts.tm_mon, given.tm_mday == parts.tm_mday, given.tm_hour < 24,
@@ -73,6 +74,24 @@ public enum TimeText {
         let time = Int64(seconds) * 1_000 + Int64(number(fraction.map { Substring($0) }))
         let shifted = time - offset(match.8)
         return shifted < 0 ? nil : shifted
+    }
+
+    /// The first moment at which clocks showed the same; they show an hour twice when put back.
+    ///
+    /// The C library takes either. With the first one, a trim deletes less and a reader skips less.
+    /// - Parameter ahead: how many seconds the zone is ahead at a moment.
+    static func firstOccurrence(of seconds: Int, ahead: (Int) -> Int) -> Int {
+        let before = ahead(seconds - 86_400)
+        let earlier = seconds - (before - ahead(seconds))
+        return earlier < seconds && ahead(earlier) == before ? earlier : seconds
+    }
+
+    /// Seconds that this machine's zone is ahead at a moment.
+    private static func zoneOffset(at seconds: Int) -> Int {
+        var time = time_t(seconds)
+        var parts = tm()
+        guard localtime_r(&time, &parts) != nil else { return 0 }
+        return Int(parts.tm_gmtoff)
     }
 
     /// Milliseconds that `+02:00` is ahead.
