@@ -241,6 +241,14 @@ import Testing
         }
     }
 
+    /// They start a thread for each core, which is too many on a large machine: see SharedThreads.
+    @Test func `nothing uses the singletons of NIO`() {
+        for path in ["Modules", "Tools"].flatMap({ repository.files(under: $0, suffix: ".swift") })
+        {
+            #expect(!repository.lines(path).contains { $0.contains(".singleton") }, "\(path)")
+        }
+    }
+
     @Test func `only tools end the process`() {
         for module in modules {
             for (path, scan) in sources(of: module) {
