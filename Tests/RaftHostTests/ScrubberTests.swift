@@ -211,6 +211,7 @@ import Testing
         host.files.failRead(path: try path(host), times: 2)
         write()
         #expect(cluster.run { replica.lacksEntries })
-        #expect(host.log.texts.contains { $0.contains("offsets 1 to 1) is damaged") })
+        let texts = host.log.texts
+        #expect(texts.contains { $0.contains("offsets 1 to 1) is damaged") }, "\(texts)")
     }
 }
