@@ -41,6 +41,31 @@ extension CopyTests {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a group that may not be described there does not end a mirror`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let orders = PartitionName("orders", 0)
+        await there.with { state in
+            let key = FakeBroker.PartitionKey(topic: "orders", partition: 0)
+            state.groups = ["a": [key: 5], "b": [key: 5]]
+            state.mischief = { api, number in
+                api == .offsetFetch && number == 1 ? .refuse(.groupAuthorizationFailed) : .none
+            }
+        }
+
+        var groups = MirroredGroups(from: source, to: target)
+        let progress = [orders: CopyProgress(source: 5, target: 3)]
+        try await groups.copy(progress)
+        #expect(groups.lacking == ["the offsets of group 'a'"])
+        let copied = try await target.offsets(ofGroup: "b")
+        #expect(copied[orders]?.offset == 3)
+        try await groups.copy(progress)
+        #expect(groups.lacking.isEmpty)
+
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror names a change that waits for the right to read settings`() async throws {
         let (there, source) = try await ClusterClientTests.setUp()
         let (here, target) = try await ClusterClientTests.setUp()

@@ -42,8 +42,12 @@ struct MirroredGroups {
         let homes = try await homesInDoubt()
         var reasons: [String: String] = [:]
         for group in groups where group.kind != .share {
+            guard let there = try await offsetsThere(of: group.name) else {
+                reasons[group.name] = tell("the user may not describe it there", of: group.name)
+                continue
+            }
             var wanted: [PartitionName: GroupOffset] = [:]
-            for (name, committed) in try await source.offsets(ofGroup: group.name) {
+            for (name, committed) in there {
                 wanted[name] = progress[name]?.translate(committed, ofGroup: group.name)
             }
             guard !wanted.isEmpty else { continue }
@@ -81,6 +85,20 @@ struct MirroredGroups {
             Terminal.say(printable(line))
         }
         return reason
+    }
+
+    /// Nil if the user may not describe the group there.
+    ///
+    /// Who may describe the cluster gets the names of all groups, also those of other teams.
+    private func offsetsThere(
+        of group: String
+    ) async throws(KafkaClientError) -> [PartitionName: GroupOffset]? {
+        do throws(KafkaClientError) {
+            return try await source.offsets(ofGroup: group)
+        } catch {
+            if case .refused(.groupAuthorizationFailed, _) = error { return nil }
+            throw error
+        }
     }
 
     /// Nil if the user may not describe the group here.
