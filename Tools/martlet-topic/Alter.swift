@@ -156,11 +156,32 @@ struct Alter: ToolCommand {
         for outcome in tried {
             if let error = outcome.error { try end([(outcome.name, error)], "change") }
         }
-        let outcomes = try await client.createPartitions(
-            of: names,
-            count: count,
-            validateOnly: dryRun
-        )
+        var wait = QuotaWait(of: client, tool: "martlet topic")
+        var failures: [(name: String, error: KafkaClientError)] = []
+        var left = names
+        while true {
+            let all = try await client.createPartitions(
+                of: left,
+                count: count,
+                validateOnly: dryRun
+            )
+            failures += tell(all.filter { !QuotaWait.isNeeded(after: $0.error) }, count: count)
+            let waiting = all.filter { QuotaWait.isNeeded(after: $0.error) }
+            if waiting.count < all.count { wait.restart() }
+            guard await wait.pause(after: waiting.first?.error) else {
+                failures += tell(waiting, count: count)
+                break
+            }
+            left = waiting.map(\.name)
+        }
+        try end(failures, "change")
+    }
+
+    /// Prints which topics have grown, and returns the failures.
+    private func tell(
+        _ outcomes: [TopicOutcome],
+        count: Int32
+    ) -> [(name: String, error: KafkaClientError)] {
         var failures: [(name: String, error: KafkaClientError)] = []
         for outcome in outcomes {
             if let error = outcome.error {
@@ -171,7 +192,7 @@ struct Alter: ToolCommand {
                 print("topic '\(name)' \(dryRun ? "could have" : "has") \(partitions)")
             }
         }
-        try end(failures, "change")
+        return failures
     }
 
     /// Refuses names that no setting has: the cluster, as Kafka does, takes them as reset already.

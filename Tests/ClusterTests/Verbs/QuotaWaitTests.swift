@@ -27,6 +27,16 @@ extension ClusterTests {
             }
         }
 
+        @Test func `more partitions wait for the quota`() async throws {
+            try await TestCluster.run("alter-quota", Self.oneBroker) { cluster in
+                try await cluster.succeed("topic", "create x y --partitions 1")
+                let quota = "quota --client-id martlet-topic --limit controller_mutation_rate=1"
+                try await cluster.succeed("cluster", quota)
+                let grown = try await cluster.succeed("topic", "alter x y --partitions 14")
+                #expect(grown == "topic 'x' has 14 partitions\ntopic 'y' has 14 partitions\n")
+            }
+        }
+
         @Test func `a deletion waits for the quota, but no longer than its timeout`() async throws {
             try await TestCluster.run("delete-quota", Self.oneBroker) { cluster in
                 try await cluster.succeed("topic", "create wide --partitions 15")
