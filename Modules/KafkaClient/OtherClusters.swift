@@ -45,6 +45,19 @@ extension ClientCore {
 }
 
 extension ClusterClient {
+    /// Makes a client with connections of its own, for the cluster that this one has met.
+    ///
+    /// By itself it would take the first one that answers, which may be another one by now.
+    public func secondClient(bootstrap: [Address]) async -> ClusterClient {
+        let id: String? = await onLoop { core, done in done(core.clusterID) }
+        let second = ClusterClient(bootstrap: bootstrap, options: options)
+        await second.onLoop { core, done in
+            core.clusterID = id
+            done(())
+        }
+        return second
+    }
+
     /// Tries some more addresses, and tells the ids of all other clusters that the client has met.
     ///
     /// There are none without ``ClientOptions/staysInOneCluster``.

@@ -21,6 +21,20 @@ import Testing
         for broker in brokers { await broker.stop() }
     }
 
+    @Test func `a second client stays in the cluster of the first`() async throws {
+        let (own, other) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
+        await other.with { $0.clusterID = "second" }
+        var options = ClientOptions()
+        options.staysInOneCluster = true
+        let client = ClusterClient(bootstrap: [own.address], options: options)
+        _ = try await client.describe(topics: [])
+        let second = await client.secondClient(bootstrap: [other.address, own.address])
+        let found = try await second.describe(topics: [])
+        #expect(found.clusterID == "fake")
+        for one in [client, second] { await one.close() }
+        for broker in [own, other] { await broker.stop() }
+    }
+
     @Test(arguments: ["fake", "second"])
     func `a change goes only to the cluster that was met first`(id: String) async throws {
         let (named, given) = try await (FakeBroker.start(), FakeBroker.start(id: 1))

@@ -112,7 +112,7 @@ struct Mirror: ToolCommand {
             _ = try await source.describe(topics: [])
             // A broker answers in order: on the same connection, each question about a group
             // would wait until a fetch has ended.
-            let second = ClusterClient(bootstrap: try other.addresses(), options: source.options)
+            let second = try await source.secondClient(bootstrap: other.addresses())
             do {
                 try await copy(from: source, groupSource: groups ? second : nil)
             } catch {

@@ -157,7 +157,7 @@ struct Recover: ToolCommand {
                 Terminal.say("martlet topic: cannot recover '\(partition)': \(failure.message)")
                 return .failure(failure)
             }
-            if let error = try await Self.order(partition, through: bootstrap, client.options) {
+            if let error = try await Self.order(partition, through: bootstrap, client) {
                 Terminal.say("martlet topic: cannot recover '\(partition)'")
                 return .failure(error)
             }
@@ -181,10 +181,10 @@ struct Recover: ToolCommand {
     private static func order(
         _ partition: PartitionName,
         through bootstrap: [Address],
-        _ options: ClientOptions
+        _ client: ClusterClient
     ) async throws -> KafkaClientError? {
         // A broker holds the elections of one connection one after the other.
-        let own = ClusterClient(bootstrap: bootstrap, options: options)
+        let own = await client.secondClient(bootstrap: bootstrap)
         do {
             let failures = try await own.recover([partition])
             if !failures.isEmpty { await warnIfUnsure(of: partition, own) }
