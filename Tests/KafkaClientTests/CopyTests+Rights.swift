@@ -66,6 +66,27 @@ extension CopyTests {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a group whose name is refused here does not end a mirror`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        await there.with { state in
+            let key = FakeBroker.PartitionKey(topic: "orders", partition: 0)
+            state.groups = ["a": [key: 5], "b": [key: 5]]
+        }
+        await here.with { state in
+            state.mischief = { api, number in
+                api == .offsetFetch && number == 1 ? .refuse(.invalidGroupID) : .none
+            }
+        }
+
+        var groups = MirroredGroups(from: source, to: target)
+        try await groups.copy([PartitionName("orders", 0): CopyProgress(source: 5, target: 3)])
+        #expect(groups.lacking == ["the offsets of group 'a'"])
+
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror names a change that waits for the right to read settings`() async throws {
         let (there, source) = try await ClusterClientTests.setUp()
         let (here, target) = try await ClusterClientTests.setUp()

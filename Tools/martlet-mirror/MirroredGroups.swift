@@ -56,7 +56,8 @@ struct MirroredGroups {
                 continue
             }
             guard let here = try await offsetsHere(of: group.name) else {
-                reasons[group.name] = tell("the user has no rights for it", of: group.name)
+                let reason = "the user has no rights for it, or its name is not allowed"
+                reasons[group.name] = tell(reason, of: group.name)
                 continue
             }
             for (name, present) in here {
@@ -101,7 +102,7 @@ struct MirroredGroups {
         }
     }
 
-    /// Nil if the user may not describe the group here.
+    /// Nil if the user may not describe the group here, or if only Kafka takes such a name.
     private mutating func offsetsHere(
         of group: String
     ) async throws(KafkaClientError) -> [PartitionName: GroupOffset]? {
@@ -109,6 +110,7 @@ struct MirroredGroups {
             return try await target.offsets(ofGroup: group)
         } catch {
             if case .refused(.groupAuthorizationFailed, _) = error { return nil }
+            if case .refused(.invalidGroupID, _) = error { return nil }
             missesCoordinator = true
             throw error
         }
