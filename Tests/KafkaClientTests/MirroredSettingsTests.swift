@@ -258,6 +258,26 @@ import ToolSupport
         await broker.stop()
     }
 
+    @Test func `a restore puts no retention back without the policy`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { $0.settingsTimeouts = 1 }
+        let topic = BackupManifest.Topic(
+            name: "orders",
+            id: "",
+            replicationFactor: 1,
+            settings: ["cleanup.policy": "compact", "retention.ms": "1000"],
+            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+        )
+        let folder = BackupFolder("unused")
+        let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
+        try await run.putBack(["cleanup.policy", "retention.ms"])
+        #expect(!run.isWhole)
+        let changes = await broker.with { $0.settings }
+        #expect(changes.isEmpty)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a restore blames nobody else if an answer was lost`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { state in

@@ -284,12 +284,22 @@ final class TopicRestore: Sendable {
     }
 
     /// Gives settings the values of the backup, or the cluster's where the backup has none.
-    private func putBack(_ settings: [String]) async throws {
+    func putBack(_ settings: [String]) async throws {
+        var lacksPolicy = false
         for setting in settings {
+            // With the lifted policy, these limits would delete what compaction has kept.
+            if lacksPolicy, setting.hasPrefix("retention.") {
+                Terminal.say(
+                    "martlet restore: \(setting) of '\(name)' is not as in the backup: set it "
+                        + "only after cleanup.policy"
+                )
+                continue
+            }
             let own: [Setting] = topic.settings[setting].map { [(setting, $0)] } ?? []
             let reset = own.isEmpty ? [setting] : []
             let outcomes = try await client.alter(topics: [name], set: own, reset: reset)
             guard let error = outcomes.first?.error else { continue }
+            if setting == "cleanup.policy" { lacksPolicy = true }
             state.withLock { $0.isWhole = false }
             Terminal.say(
                 "martlet restore: \(setting) of '\(name)' is not as in the backup: \(error)"
