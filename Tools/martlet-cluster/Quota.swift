@@ -69,8 +69,9 @@ struct Quota: ToolCommand {
         }
         // Such a quota would be stored and limit nobody. One that is there can still be reset.
         if !limit.isEmpty {
-            if let user, user.hasPrefix("User:") {
-                throw ValidationError("'\(user)': leave out 'User:', it is part of no name")
+            if let user, user.lowercased().hasPrefix("user:") {
+                let type = user.prefix(5)
+                throw ValidationError("'\(user)': leave out '\(type)', it is part of no name")
             }
             for case let name? in [user, clientID] where name != "*" && name.hasSuffix("*") {
                 throw ValidationError("'\(name)': a quota is for one name, or for each with '*'")

@@ -163,7 +163,7 @@ extension ClusterTests {
                 let fixed = try await run("cluster", "config", "--config", "log.dirs=/x")
                 #expect(!fixed.isSuccess && fixed.errors.contains("log.dirs"), "\(fixed.report)")
                 try await change("quota", "--client-id", "*", "--limit", "producer_byte_rate=1MiB")
-                for user in ["User:app", "team-*"] {
+                for user in ["User:app", "user:app", "team-*"] {
                     let limit = "--limit=producer_byte_rate=1"
                     let idle = try await run("cluster", "quota", "--user", user, limit)
                     #expect(idle.exit == .status(64), "\(idle.report)")
