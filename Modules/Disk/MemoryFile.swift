@@ -22,7 +22,10 @@ final class MemoryFile: OpenFile {
     var isDisplaced: Bool { files.leadsElsewhere(path, than: .file(inode), life: life) }
 
     func size() throws(DiskError) -> UInt64 {
-        try access(.size) { (inode, _) throws(DiskError) in UInt64(inode.current.count) }
+        try access(.size) { (inode, state) throws(DiskError) in
+            try state.checkRead(path, .size)
+            return UInt64(inode.current.count)
+        }
     }
 
     func read(

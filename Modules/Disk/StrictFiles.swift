@@ -7,6 +7,8 @@ import Synchronization
 /// read or change fails with `ECANCELED`. So nothing is written on a wrong belief, even by code
 /// that passes over errors. The disk is left as if the process had been killed at that read.
 /// A lack of descriptors or memory counts as a refusal, also when a file is looked for or opened.
+/// So does any other error of a read or of asking for a size, and a file that is there but cannot
+/// be opened for reading.
 ///
 /// - Thread: any.
 public final class StrictFiles: FileStore {
@@ -30,13 +32,16 @@ public final class StrictFiles: FileStore {
         throw DiskError(operation, path, ECANCELED)
     }
 
-    fileprivate func attempt<Value>(_ body: () throws(DiskError) -> Value) throws(DiskError)
-        -> Value
-    {
+    /// Makes a call, and once more if it is refused.
+    ///
+    /// - Parameter onlyReads: if false, nothing but a shortage counts as a refusal.
+    fileprivate func attempt<Value>(
+        onlyReads: Bool = true,
+        _ body: () throws(DiskError) -> Value
+    ) throws(DiskError) -> Value {
         do throws(DiskError) { return try body() } catch {
-            guard error.isUnreadable || error.isShortage, isStrict.load(ordering: .relaxed) else {
-                throw error
-            }
+            let isRefusal = error.isShortage || (onlyReads && error.keepsFromReading)
+            guard isRefusal, isStrict.load(ordering: .relaxed) else { throw error }
         }
         do throws(DiskError) { return try body() } catch {
             guard !error.isMissing else { throw error }
@@ -48,7 +53,9 @@ public final class StrictFiles: FileStore {
     /// Opens a file.
     public func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any OpenFile {
         try check(.open, path)
-        let file = try attempt { () throws(DiskError) -> any OpenFile in try files.open(path, mode)
+        let onlyReads = mode == .read || mode == .scan
+        let file = try attempt(onlyReads: onlyReads) { () throws(DiskError) -> any OpenFile in
+            try files.open(path, mode)
         }
         return isStrict.load(ordering: .relaxed) ? StrictFile(file, self) : file
     }
@@ -111,6 +118,17 @@ public final class StrictFiles: FileStore {
     }
 }
 
+extension DiskError {
+    /// Whether a file that may be whole could not be read.
+    fileprivate var keepsFromReading: Bool {
+        switch operation {
+        case .read, .size: true
+        case .open: code == EIO || isForbidden
+        default: false
+        }
+    }
+}
+
 /// A file that was opened during the work; it may stay open afterwards.
 private final class StrictFile: OpenFile {
     private let file: any OpenFile
@@ -125,7 +143,9 @@ private final class StrictFile: OpenFile {
 
     var isDisplaced: Bool { file.isDisplaced }
 
-    func size() throws(DiskError) -> UInt64 { try file.size() }
+    func size() throws(DiskError) -> UInt64 {
+        try store.attempt { () throws(DiskError) -> UInt64 in try file.size() }
+    }
 
     func read(
         into buffer: UnsafeMutableRawBufferPointer,

@@ -86,6 +86,20 @@ import Testing
         #expect(throws: DiskError(.read, path, ENOMEM)) { try strict.finish() }
     }
 
+    @Test(arguments: [DiskError.Operation.read, .size], [EIO, EBADMSG, ENOMEM])
+    func `no failure to read a file can be passed over`(
+        call: DiskError.Operation,
+        code: Int32
+    ) throws {
+        let files = Harness.newFiles()
+        let (path, strict) = ("\(Harness.root)/a", StrictFiles(files))
+        let file = try strict.open(path, .create)
+        for _ in 1...2 { files.fail(call, code: code) }
+        _ = try? file.read(1, at: 0)
+        _ = try? file.size()
+        #expect(throws: DiskError(call, path, code)) { try strict.finish() }
+    }
+
     @Test func `other work of the reader's thread does not count as a read`() throws {
         let harness = try Harness(crashed())
         let directory = harness.directory
