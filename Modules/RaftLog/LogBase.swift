@@ -284,14 +284,7 @@ extension SegmentReader {
         guard let span = view.span(holding: index) else { throw .outOfRange }
         var (chosen, size, next): ([EntryRow], Int, LogIndex) = ([], 0, index)
         let count = min(1024, Int(clamping: last - index + 1))
-        var rows = try rows(from: index, count: count, in: span)
-        if let row = rows.first(where: { $0.flags.contains(.lost) }), isLostForEver(row, in: span) {
-            // The disk may have refused the batches of which damaged rows are made again.
-            rows = try strictly(files.store) { files throws(RaftLogError) in
-                try through(files).rows(from: index, count: count, in: span)
-            }
-        }
-        for row in rows {
+        for row in try checkedRows(from: index, count: count, in: span) {
             if row.flags.contains(.lost), !isLostForEver(row, in: span) {
                 throw lost(row, in: span)
             }
@@ -335,6 +328,36 @@ extension SegmentReader {
             }
         }
         return (batches, next)
+    }
+
+    /// Rows for work that passes over lost ones.
+    ///
+    /// - Throws: if the disk refuses the batches of which damaged rows are made again.
+    func checkedRows(
+        from index: LogIndex,
+        count: Int,
+        in span: GroupView.Span
+    ) throws(RaftLogError) -> [EntryRow] {
+        let found = try rows(from: index, count: count, in: span)
+        // A row that was made for a batch whose header could not be read has no time.
+        let doubtful = found.first {
+            $0.flags.contains(.lost) || ($0.flags.contains(.damaged) && $0.maxTimestamp < 0)
+        }
+        guard let doubtful, isLostForEver(doubtful, in: span) else { return found }
+        return try strictly(files.store) { files throws(RaftLogError) -> [EntryRow] in
+            try through(files).rows(from: index, count: count, in: span)
+        }
+    }
+
+    /// Whether a lost row cannot be made again although the disk gives all that could tell it.
+    func staysLost(_ row: EntryRow, in span: GroupView.Span) -> Bool {
+        guard isLostForEver(row, in: span) else { return false }
+        do throws(RaftLogError) {
+            let again = try strictly(files.store) { files throws(RaftLogError) -> [EntryRow] in
+                try through(files).rows(from: row.index, count: 1, in: span)
+            }
+            return again.allSatisfy { $0.flags.contains(.lost) }
+        } catch { return error.isDamage }
     }
 
     /// Whether the disk gives what it has in the place of a row, and that is of no use.

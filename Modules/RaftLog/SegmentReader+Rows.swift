@@ -317,8 +317,8 @@ extension SegmentReader {
                 (first, last) = (gap.first, gap.last)
                 reason = "neither its row nor what could tell it can be read"
             }
-            let mayBeWhole = !isLostForEver(row, in: span)
-            if mayBeWhole { reason = "reading its row has failed" }
+            let mayBeWhole = !staysLost(row, in: span)
+            if mayBeWhole { reason = "reading its row, or what could tell it, has failed" }
             let end = try rows(from: last, count: 1, in: span)[0]
             let path = source(span, "entries").path
             return .entryDamaged(

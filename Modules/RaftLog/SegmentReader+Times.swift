@@ -71,7 +71,7 @@ extension SegmentReader {
                     index = end
                     continue
                 }
-                let rows = try rows(from: index, count: Int(end - index), in: span)
+                let rows = try checkedRows(from: index, count: Int(end - index), in: span)
                 if index == start { note(rows, inBlock: Int(block), of: span) }
                 let found = rows.first { row in
                     row.isBatch && row.maxTimestamp >= timestamp && row.nextOffset > offset

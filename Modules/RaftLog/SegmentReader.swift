@@ -210,7 +210,7 @@ struct SegmentReader {
         while low < high {
             let middle = low + (high - low) / 2
             let row = try rows(from: middle, count: 1, in: span)
-            if isFinal, row[0].flags.contains(.lost), !isLostForEver(row[0], in: span) {
+            if isFinal, row[0].flags.contains(.lost), !staysLost(row[0], in: span) {
                 throw lost(row[0], in: span)
             }
             if row[0].nextOffset > offset { high = middle } else { low = middle + 1 }

@@ -95,6 +95,42 @@ import Testing
         }
     }
 
+    /// An only copy whose entries 4 to 9 have damaged rows; their batches have the times 2 to 7.
+    private func withDamagedRows() throws -> (Harness, [Entry]) {
+        let (files, entries, _) = try closed(endsSegment: true)
+        let harness = try Harness(files)
+        harness.run()
+        let rows = try path(files, ".entries")
+        for index in UInt64(4)...9 {
+            let position = SegmentPath.rowPosition(LogIndex(index), first: 1)
+            #expect(files.flipBit(of: rows, at: 8 * Int(position)))
+        }
+        return (harness, entries)
+    }
+
+    @Test(arguments: [1, 2, 3, 7, Int.max])
+    func `an entry may be whole while the batches for its row are refused`(times: Int) throws {
+        let (harness, entries) = try withDamagedRows()
+        harness.files.failRead(path: ".log", times: times)
+        switch try #require(read(harness, 6)) {
+        case .success(let found): #expect(found == [entries[5]])
+        case .failure(let error): #expect(error.mayBeWhole, "\(error)")
+        }
+    }
+
+    @Test(arguments: [1, 2, 3, 7, Int.max])
+    func `a search by time does not pass over rows whose batches are refused`(times: Int) throws {
+        let (harness, _) = try withDamagedRows()
+        harness.files.failRead(path: ".log", times: times)
+        let done = Box<Result<(offset: Offset, timestamp: Int64)?, RaftLogError>>()
+        harness.directory.offset(at: 4, of: 1001) { done.set($0) }
+        harness.run()
+        switch try #require(done.value) {
+        case .success(let found): #expect(found?.offset == Offset(8))
+        case .failure(let error): #expect(error.mayBeWhole, "\(error)")
+        }
+    }
+
     /// A byte among the records, and those of the header that say where the next batch is.
     @Test(arguments: [80, 0, 7, 9, 11, 14, 16, 24, 26, 40], [false, true])
     func `a damaged batch among lost rows is the only one that cannot be read`(
