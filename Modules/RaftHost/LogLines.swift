@@ -203,7 +203,8 @@ enum LogLines {
             """
             Raft group \(group) goes on with a blank state: \(error). Its records are there; \
             what idempotent producers have sent before them is no longer known. If this is the \
-            only copy, delayed messages that were written before its first record may be lost
+            only copy, delayed messages that were written before its first record may be lost, \
+            and share groups may get its records again
             """
         )
     }

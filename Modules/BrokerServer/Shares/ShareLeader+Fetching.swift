@@ -2,6 +2,7 @@ import ActivityLog
 import Metadata
 import Model
 import NIOCore
+import RaftHost
 import RaftLog
 import RecordBatch
 
@@ -238,6 +239,7 @@ extension ShareLeader {
     ///
     /// Its settings say where, unless this partition was added to a topic that it had already.
     /// Producers may hear of such a partition before the group does (KAFKA-20742).
+    /// After the loss of the saved state, the group may have had records waiting: none is skipped.
     private func begin(
         _ group: String,
         _ rules: ShareRules,
@@ -245,6 +247,9 @@ extension ShareLeader {
         completion: @escaping (ShareFind?) -> Void
     ) {
         let end = firstEnds.removeValue(forKey: group) ?? logEnd(rules)
+        guard partition.replica?.hasLostState != true else {
+            return begin(group, at: .earliest, logEnd: end, completion: completion)
+        }
         let maySkip = rules.reset != .earliest && partition.logStartOffset.rawValue < end
         guard maySkip, partition.id > 0, hasRoomForGroup, let ask = service.askWhetherAdded else {
             return begin(group, at: rules.reset, logEnd: end, completion: completion)

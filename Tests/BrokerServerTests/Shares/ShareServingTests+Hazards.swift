@@ -2,11 +2,11 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
-import RaftHost
 import RaftLog
 import Testing
 
 @testable import BrokerServer
+@testable import RaftHost
 
 /// Tells of commits only when it is allowed to.
 private final class SlowLog: ShareLog {
@@ -456,6 +456,17 @@ extension ShareServingTests {
         }
         try await clean()
         #expect(try await member.fetch() == ["ax4"])
+        try await broker.stop()
+    }
+
+    @Test func `a group skips nothing in a partition that has lost its state`() async throws {
+        let (broker, client) = try await start(group: ["share.auto.offset.reset": "latest"])
+        try await produce(client, testBatch(["a"]))
+        try await broker.reference.run { broker in
+            guard let replica = broker.shard.table.partition("t", 0)?.replica else { return }
+            replica.repairs.hasLostState = true
+        }
+        #expect(try await ShareMember("1", broker).fetch() == ["ax1"])
         try await broker.stop()
     }
 
