@@ -205,13 +205,13 @@ import Testing
         }
         write()
         write()
-        // The second batch stands in its segment, and its row follows before the third one.
+        // The third batch is written into this segment, but its row cannot follow it there.
         let rows = try #require(host.files.paths.first { $0.hasSuffix(".entries") })
         host.files.breakSector(of: rows, at: 0)
         host.files.failRead(path: try path(host), times: 2)
         write()
         #expect(cluster.run { replica.lacksEntries })
         let texts = host.log.texts
-        #expect(texts.contains { $0.contains("offsets 1 to 1) is damaged") }, "\(texts)")
+        #expect(texts.contains { $0.contains("offsets 2 to 2) is damaged") }, "\(texts)")
     }
 }
