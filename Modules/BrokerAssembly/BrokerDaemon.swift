@@ -26,7 +26,7 @@ public final class BrokerDaemon: Sendable {
     let recovered = Recovered<Parts>()
     /// The parts of a start that failed half way: work that it has begun still refers to them.
     let abandoned = Recovered<Parts>()
-    private let clients = Mutex<[any Channel]>([])
+    private let clients = OpenListeners()
     /// The sockets for clients that systemd has passed, and that fit the settings.
     let keptSockets = Mutex<[PassedSockets.Name: NIOBSDSocket.Handle]>([:])
     private let status = Mutex(Status())
@@ -228,13 +228,20 @@ public final class BrokerDaemon: Sendable {
     }
 
     /// Remembers a listener for clients, to close it when the broker stops.
-    func opened(_ listener: any Channel) { clients.withLock { $0.append(listener) } }
+    ///
+    /// Without it the broker would lead partitions that its clients cannot reach, so it ends then.
+    func opened(_ listener: any Channel, on address: Address) {
+        clients.add(listener) { [control = common.control] in
+            let reason = "the socket for clients on \(address) has failed and is closed"
+            control.fail(.failure, reason: reason)
+        }
+    }
 
     /// Hands the leaderships over, and closes the listeners for Kafka clients.
     public func stopServing() async {
         status.withLock { $0.isServing = false }
         await moveLeadersAway()
-        for listener in clients.withLock({ $0 }) { try? await listener.close().get() }
+        await clients.close()
         await recovered.parts?.broker.shutdown()
     }
 }
