@@ -27,7 +27,7 @@ struct ThreadState: Equatable, CustomStringConvertible {
         defer { closedir(directory) }
         var ids: [Int32] = []
         while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
+            let name = withUnsafeBytes(of: &entry.pointee.d_name) { bytes in
                 String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
             }
             if let id = Int32(name) { ids.append(id) }
