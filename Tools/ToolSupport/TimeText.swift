@@ -5,8 +5,9 @@ import Glibc
 /// - Shape: a date may be followed by a time of day, to the minute or better, and by `Z` or an
 ///   offset such as `+02:00`; without one the machine's time zone counts. `-5min` is five minutes
 ///   ago, with the units s, min (or m), h, d and w. A number counts milliseconds. One of ten digits
-///   is no time: it comes from `date +%s`, and would be a day in 1970. Nor is one of more than 14
-///   digits: it counts microseconds or nanoseconds, and would lie behind all records.
+///   is no time: it comes from `date +%s`, and would be a day in 1970. Nor is one of more than 13
+///   digits: it counts microseconds or nanoseconds, or comes from `date +%Y%m%d%H%M%S`, and would
+///   lie behind all records. Nor are the shorter dates without dashes, such as `@20261217`.
 public enum TimeText {
     /// What help and errors show.
     public static let examples =
@@ -21,7 +22,9 @@ public enum TimeText {
         if text.hasPrefix("-") { return ago(text.dropFirst(), now: now) }
         guard text.hasPrefix("@") else { return nil }
         guard let number = number(text) else { return date(text.dropFirst()) }
-        guard number < 100_000_000_000_000 else { return nil }
+        let digits = text.utf8.count - 1
+        let isDate = text.hasPrefix("@20") && (digits == 8 || digits == 12)
+        guard number < 10_000_000_000_000, !isDate else { return nil }
         return (1_000_000_000...9_999_999_999).contains(number) ? nil : number
     }
 
