@@ -55,6 +55,10 @@ struct Trim: ToolCommand {
                 "--before takes an offset, 'end', or a time such as \(TimeText.examples)"
             )
         }
+        // It may be meant as months, and all but the last minutes would be deleted.
+        if before.hasSuffix("m") {
+            throw ValidationError("'\(before)': write \(before)in for minutes, and months as days")
+        }
     }
 
     func perform() async throws {

@@ -1,0 +1,28 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    /// What a script easily gets wrong, and what would cost records or rights.
+    @Suite("Slips on the command line")
+    struct SlipTests {
+        /// Expects that a verb refuses these shell words before it asks a cluster.
+        private static func expectRefusal(
+            _ verb: String,
+            _ words: String,
+            saying reason: String
+        ) async throws {
+            let folder = try Places.makeDirectory("slip")
+            defer { Places.remove(folder) }
+            let tool = try Places.product("martlet-\(verb)")
+            // Nobody listens at port 1.
+            let line = "MARTLET_BOOTSTRAP=127.0.0.1:1 '\(tool)' \(words)"
+            let run = try await runCommand("sh", ["-c", line], in: folder)
+            #expect(run.exit == .status(64), "\(run.report)")
+            #expect(run.errors.contains(reason), "\(run.report)")
+        }
+
+        @Test func `a trim does not guess between minutes and months`() async throws {
+            try await Self.expectRefusal("topic", "trim t --before -6m --yes", saying: "-6min")
+        }
+    }
+}
