@@ -54,6 +54,13 @@ private let now: Int64 = 1_766_340_294_007
         #expect(TimeText.milliseconds(text, now: now) == nil)
     }
 
+    @Test func `tomorrow is not far ahead, but next week is`() {
+        #expect(TimeText.isFarAhead("@2025-12-28", now: now))
+        for text in ["@2025-12-22T18:00Z", "@2025-12-14", "-7d", "end", "9999999999999"] {
+            #expect(!TimeText.isFarAhead(text, now: now))
+        }
+    }
+
     @Test func `journalctl gets seconds for a date, and its own words as they are`() {
         #expect(JournalSource.journalTime("@2025-12-21T18:04:54Z") == "@1766340294")
         for text in ["-1d", "yesterday", "@1766340294", "2025-12-21 10:00"] {

@@ -28,6 +28,15 @@ public enum TimeText {
         return (1_000_000_000...9_999_999_999).contains(number) ? nil : number
     }
 
+    /// Whether a text is a time more than a day after `now`.
+    ///
+    /// That comes from a wrong year, or from `date -d '7 days'` without `ago`. A day leaves room
+    /// for time zones and wrong clocks.
+    public static func isFarAhead(_ text: String, now: Int64) -> Bool {
+        guard let time = milliseconds(text, now: now) else { return false }
+        return time - now > 86_400_000
+    }
+
     /// The number of a text such as `@1781000000`, whatever its unit.
     static func number(_ text: String) -> Int64? {
         let digits = text.dropFirst()

@@ -71,6 +71,9 @@ struct Reset: ToolCommand {
                 "--to takes earliest, latest, an offset, or a time such as \(TimeText.examples)"
             )
         }
+        if let to, TimeText.isFarAhead(to, now: Terminal.wallClockMilliseconds) {
+            throw ValidationError("'\(to)' lies in the future; --to latest skips all records")
+        }
     }
 
     private static func position(_ text: String) -> OffsetPosition? {

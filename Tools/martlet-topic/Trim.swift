@@ -59,6 +59,9 @@ struct Trim: ToolCommand {
         if before.hasSuffix("m") {
             throw ValidationError("'\(before)': write \(before)in for minutes, and months as days")
         }
+        if TimeText.isFarAhead(before, now: Terminal.wallClockMilliseconds) {
+            throw ValidationError("'\(before)' lies in the future; --before end deletes all")
+        }
     }
 
     func perform() async throws {

@@ -24,5 +24,11 @@ extension ClusterTests {
         @Test func `a trim does not guess between minutes and months`() async throws {
             try await Self.expectRefusal("topic", "trim t --before -6m --yes", saying: "-6min")
         }
+
+        @Test func `a time in the future neither deletes nor skips all records`() async throws {
+            let words = "@2262-01-01 --yes"
+            try await Self.expectRefusal("topic", "trim t --before \(words)", saying: "future")
+            try await Self.expectRefusal("group", "reset g --to \(words)", saying: "future")
+        }
     }
 }
