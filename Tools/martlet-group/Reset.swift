@@ -118,6 +118,7 @@ struct Reset: ToolCommand {
             let shown = yes ? [] : try await client.describe(topics: topics).topics
             let plan = try await client.planReset(ofGroup: name, kind: kind, partitions, to: target)
             try await Self.show(plan, client)
+            try refuseTimeAsOffset(plan)
             // Behind a share group's start, records may be done that are to come again.
             let changes = plan.changes.filter {
                 $0.committed != $0.target || (kind == .share && $0.target < $0.end)
@@ -131,6 +132,21 @@ struct Reset: ToolCommand {
             try await commit(changes, kind, client)
             print("set \(count) of group '\(printable(name))'")
         }
+    }
+
+    /// Refuses a time without its `@`: as an offset it would become the end of every partition.
+    private func refuseTimeAsOffset(_ plan: OffsetResetPlan) throws {
+        guard let to, let number = Int64(to), plan.changes.allSatisfy({ $0.end < number })
+        else { return }
+        let time: Int64 = number < 10_000_000_000 ? number * 1_000 : number
+        let now = Terminal.wallClockMilliseconds
+        let day: Int64 = 86_400_000
+        guard time > now - 3_650 * day, time < now + day else { return }
+        throw ToolFailure(
+            .refused,
+            "no partition has offset \(number), and it looks like a time: nothing was changed",
+            advice: "Write --to @\(time) for that time, or --to latest to skip all records."
+        )
     }
 
     /// The partitions that are meant, each of which exists.

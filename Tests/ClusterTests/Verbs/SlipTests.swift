@@ -30,5 +30,20 @@ extension ClusterTests {
             try await Self.expectRefusal("topic", "trim t --before \(words)", saying: "future")
             try await Self.expectRefusal("group", "reset g --to \(words)", saying: "future")
         }
+
+        @Test func `a time without its sign is not taken for an offset`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("slip-offset", shape) { cluster in
+                try await cluster.succeed("topic", "create t --partitions 1")
+                try await cluster.succeed("produce", "t", input: "a\nb\n")
+                for time in ["$(date +%s)", "$(date +%s)000"] {
+                    let run = try await cluster.attempt("group", "reset g t --to \(time) --yes")
+                    #expect(run.exit == .status(1), "\(run.report)")
+                    #expect(run.errors.contains("looks like a time"), "\(run.report)")
+                }
+                try await cluster.succeed("group", "reset g t --to 9999999999 --yes")
+            }
+        }
     }
 }
