@@ -22,4 +22,14 @@ import Testing
     func `everything else is left to the cluster`(setting: String, written: String) {
         #expect(PlainNumber.text(written, for: setting) == written)
     }
+
+    @Test func `a retention in days, hours or seconds needs its unit`() {
+        for written in ["7", "168", "365", "86400", "604800", "31536000"] {
+            #expect(PlainNumber.doubt(about: written, for: "retention.ms") != nil)
+            #expect(PlainNumber.doubt(about: written, for: "segment.ms") == nil)
+        }
+        for written in ["-1", "0", "1", "100", "1000", "7ms", "7d", "86400000", "604800000"] {
+            #expect(PlainNumber.doubt(about: written, for: "retention.ms") == nil)
+        }
+    }
 }

@@ -7,12 +7,15 @@ import ToolSupport
 struct NamedValue: ExpressibleByArgument {
     let name: String
     let value: String
+    /// Why the value is surely not what was meant.
+    let doubt: String?
 
     init?(argument: String) {
         let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty else { return nil }
         name = String(parts[0])
         value = PlainNumber.text(String(parts[1]), for: name)
+        doubt = PlainNumber.doubt(about: String(parts[1]), for: name)
     }
 }
 
@@ -50,6 +53,7 @@ struct Config: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
+        if let doubt = config.compactMap(\.doubt).first { throw ValidationError(doubt) }
         guard broker == nil || (config.isEmpty && reset.isEmpty) else {
             throw ValidationError("--broker only shows: a change always holds for all brokers")
         }

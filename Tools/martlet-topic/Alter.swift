@@ -11,12 +11,15 @@ import ToolSupport
 struct TopicSetting: ExpressibleByArgument {
     let name: String
     let value: String
+    /// Why the value is surely not what was meant.
+    let doubt: String?
 
     init?(argument: String) {
         let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty else { return nil }
         name = String(parts[0])
         value = PlainNumber.text(String(parts[1]), for: name)
+        doubt = PlainNumber.doubt(about: String(parts[1]), for: name)
     }
 
     /// What help and manual say of values.
@@ -98,6 +101,7 @@ struct Alter: ToolCommand {
 
     func validate() throws {
         try checked(names)
+        if let doubt = config.compactMap(\.doubt).first { throw ValidationError(doubt) }
         guard partitions ?? 1 > 0 else {
             throw ValidationError("--partitions must be at least 1")
         }

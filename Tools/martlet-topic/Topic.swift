@@ -73,6 +73,7 @@ struct Create: ToolCommand {
 
     func validate() throws {
         try checked(names)
+        if let doubt = config.compactMap(\.doubt).first { throw ValidationError(doubt) }
         guard partitions ?? 1 > 0 else {
             throw ValidationError("--partitions must be at least 1")
         }

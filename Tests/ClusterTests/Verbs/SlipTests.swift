@@ -45,5 +45,14 @@ extension ClusterTests {
                 try await cluster.succeed("group", "reset g t --to 9999999999 --yes")
             }
         }
+
+        @Test func `a retention of seven is not taken for milliseconds`() async throws {
+            for words in ["create t", "alter t"] {
+                let line = "\(words) --config retention.ms=7"
+                try await Self.expectRefusal("topic", line, saying: "7d")
+            }
+            let all = "config --config log.retention.ms=168"
+            try await Self.expectRefusal("cluster", all, saying: "168h")
+        }
     }
 }
