@@ -54,5 +54,14 @@ extension ClusterTests {
             let all = "config --config log.retention.ms=168"
             try await Self.expectRefusal("cluster", all, saying: "168h")
         }
+
+        @Test(arguments: [
+            ("acl", "deny app --read t --host 10.0.0.1 --host 10.0.0.2"),
+            ("topic", "trim t -p 0 --partition 1 --before end --yes"),
+            ("cluster", "reassign t --to 1 --to 2 --to 3 --yes"),
+        ])
+        func `of two values the last is not taken alone`(verb: String, words: String) async throws {
+            try await Self.expectRefusal(verb, words, saying: "is given twice")
+        }
     }
 }
