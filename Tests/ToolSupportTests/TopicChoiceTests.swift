@@ -12,4 +12,11 @@ import ToolSupport
         #expect(choice.unused(among: ["orders", "payments", "stock-1"]) == ["stokc-*"])
         #expect(TopicChoice([]).unused(among: ["orders"]).isEmpty)
     }
+
+    @Test func `a list or a regular expression is no pattern`() {
+        for text in ["a,b", "a b", "a\r", "^a", "a|b"] { #expect(!TopicChoice.canFit(text)) }
+        for text in ["", "a.b_c-1", "a*", "a?", "[!a]*"] { #expect(TopicChoice.canFit(text)) }
+        let choice = TopicChoice([], except: ["tmp.*", "logs.*", "none.*", "other"])
+        #expect(choice.exceptionsMeantAsExpressions(among: ["tmp-1", "logs.a"]) == ["tmp.*"])
+    }
 }

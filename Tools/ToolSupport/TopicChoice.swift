@@ -34,6 +34,22 @@ public struct TopicChoice: Sendable {
         topics.filter { pattern in !found.contains { fnmatch(pattern, $0, 0) == 0 } }
     }
 
+    /// Whether a name or pattern can fit a topic at all; `a,b`, `a b` and `^a` cannot.
+    public static func canFit(_ pattern: String) -> Bool {
+        // Between brackets anything may stand.
+        if pattern.contains(where: { $0 == "[" }) { return true }
+        let signs: [Character] = [".", "_", "-", "*", "?", "\\"]
+        return pattern.allSatisfy { letter in
+            letter.isASCII && (letter.isLetter || letter.isNumber || signs.contains(letter))
+        }
+    }
+
+    /// The exceptions such as `tmp.*` that fit no topic, but would as regular expressions.
+    public func exceptionsMeantAsExpressions(among found: [String]) -> [String] {
+        func fits(_ pattern: String) -> Bool { found.contains { fnmatch(pattern, $0, 0) == 0 } }
+        return except.filter { !fits($0) && fits($0.replacing(".*", with: "*")) }
+    }
+
     private func isExcepted(_ name: String) -> Bool {
         except.contains { fnmatch($0, name, 0) == 0 }
     }

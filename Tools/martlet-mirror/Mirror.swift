@@ -101,6 +101,13 @@ struct Mirror: ToolCommand {
 
     func validate() throws {
         _ = try other.addresses()
+        // The topics that are to stay there would be copied.
+        for pattern in except where !TopicChoice.canFit(pattern) {
+            throw ValidationError(
+                "--except '\(printable(pattern))' can fit no topic: give the option once for "
+                    + "each name, or for each pattern such as 'tmp-*'"
+            )
+        }
         guard replicationFactor ?? 1 > 0 else {
             throw ValidationError("--replication-factor must be at least 1")
         }
@@ -149,12 +156,18 @@ struct Mirror: ToolCommand {
 
     /// A mistyped pattern would leave its topics behind without a word; names are told of later.
     private func warnOfUnusedPatterns(_ choice: TopicChoice, _ source: ClusterClient) async {
-        guard !topics.isEmpty,
+        guard !topics.isEmpty || !except.isEmpty,
             let names = try? await source.describe(topics: nil).topics.map(\.name)
         else { return }
         let missing = choice.missing(among: names)
         for pattern in choice.unused(among: names) where !missing.contains(pattern) {
             Terminal.say("martlet mirror: warning: no topic there fits '\(pattern)' now")
+        }
+        for pattern in choice.exceptionsMeantAsExpressions(among: names) {
+            Terminal.say(
+                "martlet mirror: warning: --except '\(pattern)' leaves out no topic now: it is "
+                    + "no regular expression, and * alone stands for any text"
+            )
         }
     }
 }

@@ -63,5 +63,10 @@ extension ClusterTests {
         func `of two values the last is not taken alone`(verb: String, words: String) async throws {
             try await Self.expectRefusal(verb, words, saying: "is given twice")
         }
+
+        @Test func `a mirror does not copy what a list was to leave out`() async throws {
+            let words = "--from 127.0.0.1:2 --except a,b"
+            try await Self.expectRefusal("mirror", words, saying: "can fit no topic")
+        }
     }
 }
