@@ -12,6 +12,11 @@ struct StoreOptions: ParsableArguments {
         )
     )
     var out = "martlet-certificates"
+
+    func validate() throws {
+        // The keys would be written to /authorities.
+        guard !out.isEmpty else { throw ValidationError("--out needs a folder") }
+    }
 }
 
 /// The option of everything that makes certificates.

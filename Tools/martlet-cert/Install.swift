@@ -63,6 +63,11 @@ struct Install: ToolCommand {
         etc.hasPrefix("/") ? etc : SmallFiles.whole("\(SmallFiles.whole("."))/\(etc)")
     }
 
+    func validate() throws {
+        guard !etc.isEmpty else { throw ValidationError("--etc needs a folder") }
+        guard !units.isEmpty else { throw ValidationError("--units needs a folder") }
+    }
+
     func perform() async throws {
         var files = try Self.files(in: folder)
         for (name, text) in files where name.hasSuffix("-revoked") {

@@ -68,5 +68,11 @@ extension ClusterTests {
             let words = "--from 127.0.0.1:2 --except a,b"
             try await Self.expectRefusal("mirror", words, saying: "can fit no topic")
         }
+
+        // Not with init, which would write to the machine's root if it took the option.
+        @Test(arguments: ["revoke b1 --out ''", "install m --etc ''", "install m --units ''"])
+        func `certificates go to no folder without a name`(words: String) async throws {
+            try await Self.expectRefusal("cert", words, saying: "needs a folder")
+        }
     }
 }
