@@ -131,6 +131,18 @@ public struct ClusterOptions: ParsableArguments {
         return folder + "/martlet/client.yaml"
     }
 
+    /// Says so if an exported `MARTLET_BOOTSTRAP` wins over `MARTLET_CONTEXT`: nothing on the
+    /// command line shows that.
+    private func warnOfIdleContext() {
+        guard bootstrap == nil, let brokers = givenBootstrap,
+            let name = Terminal.environment("MARTLET_CONTEXT")
+        else { return }
+        Terminal.say(
+            "martlet: warning: MARTLET_CONTEXT=\(name) does not count, since "
+                + "MARTLET_BOOTSTRAP is set: this goes to \(brokers)"
+        )
+    }
+
     /// Makes a client, lends it to `body` and closes it.
     ///
     /// While nobody takes a connection, it says so after a second and ends after five, or after
@@ -144,6 +156,7 @@ public struct ClusterOptions: ParsableArguments {
     ) async throws -> T {
         // Whoever talks to a cluster may have to wait for it.
         Terminal.printLineByLine()
+        warnOfIdleContext()
         var options = ClientOptions()
         options.clientID = clientID
         options.staysInOneCluster = true

@@ -74,5 +74,15 @@ extension ClusterTests {
         func `certificates go to no folder without a name`(words: String) async throws {
             try await Self.expectRefusal("cert", words, saying: "needs a folder")
         }
+
+        @Test func `a context that loses against a variable is named`() async throws {
+            let folder = try Places.makeDirectory("slip")
+            defer { Places.remove(folder) }
+            let tool = try Places.product("martlet-topic")
+            let variables = "MARTLET_BOOTSTRAP=127.0.0.1:1 MARTLET_CONTEXT=test"
+            let line = "\(variables) '\(tool)' list --timeout 0.2"
+            let run = try await runCommand("sh", ["-c", line], in: folder)
+            #expect(run.errors.contains("MARTLET_CONTEXT=test does not count"), "\(run.report)")
+        }
     }
 }
