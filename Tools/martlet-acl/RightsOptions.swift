@@ -124,6 +124,23 @@ struct RightsOptions: ParsableArguments {
         }
     }
 
+    /// Says so if a group or an id looks like a list or a pattern; they may have such names.
+    private func warnOfOddNames() {
+        var places: [ResourceArgument] = on
+        places += group.map { $0.value }
+        places += transactionalID.map { $0.value }
+        for place in places {
+            let (kind, name) = (place.resource.kind, place.resource.name)
+            guard kind == .group || kind == .transactionalID, name != AccessRule.wildcard,
+                name.contains(where: { $0 == "," || $0 == "*" }) || name.hasSuffix(" ")
+            else { continue }
+            Terminal.say(
+                "martlet acl: warning: '\(name)' is taken letter by letter: put blanks between "
+                    + "names, and '*' only at the end"
+            )
+        }
+    }
+
     /// Adds the rules, and says what holds now.
     func add(
         _ permission: AccessRule.Permission,
@@ -131,6 +148,7 @@ struct RightsOptions: ParsableArguments {
         _ cluster: ClusterOptions
     ) async throws {
         let rules = rules(permission, user.text)
+        warnOfOddNames()
         try await cluster.withClient("martlet-acl") { client in
             let errors = try await client.add(rules: rules)
             var failure: KafkaClientError?

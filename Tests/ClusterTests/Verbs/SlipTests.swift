@@ -84,5 +84,16 @@ extension ClusterTests {
             let run = try await runCommand("sh", ["-c", line], in: folder)
             #expect(run.errors.contains("MARTLET_CONTEXT=test does not count"), "\(run.report)")
         }
+
+        @Test func `a list of groups in one word is warned of`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("slip-groups", shape) { cluster in
+                let run = try await cluster.attempt("acl", "deny app --group a,b '*-x' 'c*' '*'")
+                let lines = run.errors.split(separator: "\n")
+                let warnings = lines.filter { $0.contains("letter by letter") }
+                #expect(warnings.count == 2, "\(run.report)")
+            }
+        }
     }
 }
