@@ -403,7 +403,7 @@ extension ProduceTable {
             writer.writeString(parts[part].topic, flexible: flexible)
             writer.writeLength(count, flexible: flexible)
             for _ in 0..<count {
-                response(of: part).write(to: &writer, version: version)
+                response(of: part, version: version).write(to: &writer, version: version)
                 part = parts[part].next
             }
             if count == 0 { part = parts[part].next }
@@ -415,10 +415,12 @@ extension ProduceTable {
 
     private typealias PartResponse = ProduceResponse.TopicProduceResponse.PartitionProduceResponse
 
-    private func response(of part: Int) -> PartResponse {
+    private func response(of part: Int, version: Int16) -> PartResponse {
         var response = PartResponse()
         response.index = parts[part].partition
-        response.errorCode = error(of: part).rawValue
+        // Clients know this error only from version 4 on. Kafka replaces it in the same way.
+        let isUnknown = version < 4 && error(of: part) == .kafkaStorageError
+        response.errorCode = (isUnknown ? KafkaError.notLeaderOrFollower : error(of: part)).rawValue
         response.baseOffset = parts[part].result.baseOffset
         response.logAppendTimeMs = parts[part].result.appendTime
         response.logStartOffset = parts[part].logStartOffset

@@ -61,6 +61,8 @@ import Testing
         let refused = try await ServingTests.produce(client, "t", testBatch(["refused"]))
         #expect(refused.errorCode == 56)
         #expect(refused.errorMessage == "too little room on the disks")
+        let old = try await ServingTests.produce(client, "t", testBatch(["refused"]), version: 3)
+        #expect(old.errorCode == KafkaError.notLeaderOrFollower.rawValue)
         let line = try await broker.reference.run { broker in
             broker.lookAtPartitions()
             return broker.statusLine
