@@ -34,6 +34,16 @@ extension ClassicGroup {
         return drain()
     }
 
+    /// Whether a client was given this id, and has not joined with it yet.
+    func isPending(_ memberID: String) -> Bool { pending.contains { $0.id.hasBytes(of: memberID) } }
+
+    /// Lets no rebalance wait for such a client: the partition has no room for it.
+    mutating func giveUpPending(_ id: String, _ now: CoordinatorTime) -> [ClassicGroupAction] {
+        pending.removeAll { $0.id.hasBytes(of: id) }
+        completeJoinIfAllHere(now)
+        return drain()
+    }
+
     private mutating func refuse(
         _ request: JoinRequest,
         _ ticket: WaitingRequestID,

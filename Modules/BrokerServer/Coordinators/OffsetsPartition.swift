@@ -215,6 +215,11 @@ extension OffsetsPartition {
         if id.isEmpty { return refuse(.invalidGroupID) }
         if let error = unavailable(for: id) { return refuse(error) }
         guard takeRoom(growth(of: id, by: request), of: .members, for: id) else {
+            if groups[id]?.isPending(request.memberID) == true {
+                let now = clock()
+                perform(withGroup(id, now) { $0.giveUpPending(request.memberID, now) }, of: id)
+                forgetIfIdle(id)
+            }
             return refuse(.groupMaxSizeReached)
         }
         if let live = modern[id], live.group.kind == .consumer, live.group.members.isEmpty,

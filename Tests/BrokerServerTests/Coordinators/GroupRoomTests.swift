@@ -101,6 +101,20 @@ import Testing
         #expect(driver.sync(member, generation: 2).value?.assignment == Array("all".utf8))
     }
 
+    @Test func `a rebalance does not wait for a client that the partition has no room for`() {
+        let driver = start()
+        let member = driver.stableMember()
+        var classic = ClassicGroupDriver()
+        // The id of the first request is that of the member.
+        _ = classic.request()
+        let asked = Answer<JoinAnswer>()
+        driver.table.join("g", classic.request()) { asked.value = $0 }
+        #expect(asked.value?.error == .memberIDRequired)
+        let id = asked.value?.memberID ?? ""
+        #expect(join("g", bytes: 3 * Self.limit, as: id, driver)?.error == .groupMaxSizeReached)
+        #expect(join("g", bytes: 500, as: member, driver)?.generation == 2)
+    }
+
     @Test func `transactions that commit at the same time need room together`() {
         let driver = start()
         #expect(driver.commit(1, metadata: note).value == [nil])
