@@ -11,6 +11,15 @@ import NIOCore
 enum DeleteRecordsHandler {
     /// The longest wait, whatever the request asks for; milliseconds.
     private static let timeoutMax: Int32 = 60_000
+    /// The same for a part of a long request whose time is over: enough for sound partitions.
+    private static let lateTimeoutMax: Int32 = 1_000
+
+    /// How long the partitions are waited for.
+    ///
+    /// - Parameter isLate: whether an earlier part of the same request has timed out.
+    static func waitingTime(asked milliseconds: Int32, isLate: Bool) -> TimeAmount {
+        .milliseconds(Int64(max(0, min(milliseconds, isLate ? lateTimeoutMax : timeoutMax))))
+    }
 
     static func handle(
         _ broker: Broker,
@@ -19,7 +28,11 @@ enum DeleteRecordsHandler {
     ) throws(KafkaCodecError) {
         let body = try DeleteRecordsRequest(reading: &reader, version: request.version)
         let count = body.topics.reduce(0) { $0 + $1.partitions.count }
-        let pending = PendingAnswers<Result>(count: count) { respond(request, body, $0) }
+        let whole = request.part?.whole
+        let pending = PendingAnswers<Result>(count: count) { results in
+            if results.contains(where: { $0.error == .requestTimedOut }) { whole?.isLate = true }
+            respond(request, body, results)
+        }
         let client = (request.principal, request.connection.peer)
         var place = 0
         for topic in body.topics {
@@ -49,7 +62,7 @@ enum DeleteRecordsHandler {
             }
         }
         pending.started(
-            atMost: .milliseconds(Int64(max(0, min(body.timeoutMs, timeoutMax)))),
+            atMost: waitingTime(asked: body.timeoutMs, isLate: whole?.isLate ?? false),
             on: broker.eventLoop,
             late: Result(error: .requestTimedOut)
         )

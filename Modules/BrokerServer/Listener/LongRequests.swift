@@ -194,6 +194,8 @@ final class LongRequest {
     var isVainSearch = false
     /// Why the last part that was for the controllers got no answer; nil if it got one.
     var unanswered: Refusal?
+    /// Whether a part has waited in vain for a partition, for as long as the request allows.
+    var isLate = false
 
     init(
         _ request: KafkaRequest,

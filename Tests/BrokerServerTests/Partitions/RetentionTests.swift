@@ -227,6 +227,12 @@ import Testing
         return (result.lowWatermark, result.errorCode)
     }
 
+    @Test func `the parts of a long deletion do not each wait for the whole timeout`() {
+        #expect(DeleteRecordsHandler.waitingTime(asked: 30_000, isLate: false) == .seconds(30))
+        #expect(DeleteRecordsHandler.waitingTime(asked: 30_000, isLate: true) == .seconds(1))
+        #expect(DeleteRecordsHandler.waitingTime(asked: -1, isLate: true) == .zero)
+    }
+
     @Test func `deleted records are gone for clients, and after a restart`() async throws {
         let broker = try await Self.broker()
         try await broker.createTopic("t")
