@@ -52,7 +52,7 @@ actor Sessions {
     private let options: PageOptions
     /// By the digests of their tokens, so that the time of a search tells nothing of a token.
     private var sessions: [[UInt8]: Session] = [:]
-    /// The users of the sessions that began with a password, for callers that cannot wait.
+    /// The owners of the sessions, for callers that cannot wait.
     private let users = Mutex<[[UInt8]: String]>([:])
     private var links = ClusterLinks()
     private var attempts = LoginAttempts()
@@ -213,7 +213,7 @@ actor Sessions {
             let kept = links.use(of: visitor.linkOwner, stored: stored) { link }
             if kept.client !== link.client { link.close() }
         }
-        users.withLock { $0[visitor.key] = visitor.principal?.name }
+        users.withLock { [owner] in $0[visitor.key] = owner }
         return token
     }
 

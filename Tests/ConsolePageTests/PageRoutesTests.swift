@@ -250,6 +250,22 @@ import Testing
         _ = try await sessions.visitor(bob)
     }
 
+    @Test func `requests with a token count for its user, not for their address`() async throws {
+        var options = options
+        options.listener?.mechanisms = [.oauthBearer]
+        options.principalClaim = "name"
+        let sessions = Sessions(options)
+        let token = await sessions.begin(.token { "e30.eyJuYW1lIjoiYm9iIn0.AA" }, link: nil)
+        let raw = ConsoleRequest(
+            method: "GET",
+            target: "/api/v1/topics",
+            headers: ["host": "localhost", "authorization": "Bearer \(token)"],
+            peer: try SocketAddress(ipAddress: "127.0.0.1", port: 50_000)
+        )
+        let holder = sessions.holder(of: try PageRequest(raw, options))
+        #expect(holder == .user("bob"))
+    }
+
     @Test func `a user with many sessions and slow requests keeps nobody else out`() async throws {
         let (stream, opener) = AsyncStream<Void>.makeStream()
         let gate = Task { for await _ in stream {} }
