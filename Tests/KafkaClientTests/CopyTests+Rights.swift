@@ -125,6 +125,30 @@ extension CopyTests {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a copy that may not be read waits for that right`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp()
+        let (here, target) = try await ClusterClientTests.setUp()
+        let (orders, all) = (PartitionName("orders", 0), TopicChoice([]))
+        await here.with { state in
+            state.topicRights = 0
+            state.mischief = { api, _ in
+                api == .fetch ? .refuse(.topicAuthorizationFailed) : .none
+            }
+        }
+        await #expect(throws: UnreadableCopies(topics: ["orders"])) {
+            _ = try await target.tails([orders: 0..<1])
+        }
+
+        var topics = MirroredTopics(from: source, to: target, all, replicationFactor: nil)
+        topics.unreadable = ["orders"]
+        #expect(try await topics.look().partitions.isEmpty)
+        #expect(topics.lacking == ["orders"])
+        await here.with { $0.topicRights = .max }
+        #expect(try await topics.look().partitions == [orders])
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror that runs waits for a new certificate or token`() {
         #expect(KafkaClientError.encryption(address: "b1:9094", reason: "expired").isPassing)
         #expect(KafkaClientError.login(address: "b1:9093", reason: "expired").isPassing)

@@ -2,15 +2,30 @@ import KafkaClient
 import Model
 import Synchronization
 
+/// The user may not read these topics here, so it is unknown which records they have already.
+struct UnreadableCopies: Error, Equatable {
+    let topics: Set<String>
+}
+
 extension ClusterClient {
     /// The records here that must be compared with those of the source.
+    ///
+    /// - Throws: ``UnreadableCopies`` if the right to read some of them is missing.
     func tails(
-        _ starts: [PartitionName: CopyStart]
+        _ ranges: [PartitionName: Range<Int64>]
     ) async throws -> [PartitionName: CopiedTail] {
         let tails = Mutex<[PartitionName: CopiedTail]>([:])
-        try await read(starts.mapValues(\.tail)) { batch in
-            let records = try batch.records()
-            tails.withLock { $0[batch.partition, default: CopiedTail()].add(records) }
+        do {
+            try await read(ranges) { batch in
+                let records = try batch.records()
+                tails.withLock { $0[batch.partition, default: CopiedTail()].add(records) }
+            }
+        } catch let error as KafkaClientError {
+            guard case .refused(.topicAuthorizationFailed, _) = error else { throw error }
+            let names = Set<String>(ranges.filter { !$0.value.isEmpty }.keys.map(\.topic))
+            let allowed = try await topics(among: names, allowing: .read)
+            guard allowed != names else { throw error }
+            throw UnreadableCopies(topics: names.subtracting(allowed))
         }
         return tails.withLock { $0 }
     }

@@ -98,6 +98,9 @@ struct MirrorLoop {
                 handle(failure)
                 found = try await lookAgain()
                 tellOfReturn(after: failure.error)
+            } catch let copies as UnreadableCopies {
+                topics.unreadable.formUnion(copies.topics)
+                found = try await lookAgain()
             } catch let error as KafkaClientError where !endsWhenCopied && error.isPassing {
                 say("martlet mirror: \(error); it goes on as soon as possible")
                 if case .refused(.leaderNotAvailable, _) = error {
@@ -285,7 +288,7 @@ struct MirrorLoop {
                     + "come behind them, with other offsets"
             )
         }
-        let tails = try await target.tails(plan)
+        let tails = try await target.tails(plan.mapValues(\.tail))
         let ids = found.targetIDs
         let sizes = try? await target.values(of: "max.message.bytes", ofTopics: Array(ids.keys))
         let limits = (sizes ?? [:]).compactMapValues { Int($0) }

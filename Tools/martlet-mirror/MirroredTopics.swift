@@ -31,6 +31,8 @@ struct MirroredTopics {
     private(set) var givenUp: Set<String> = []
     /// The topics that wait for the right to read them there, or to write them here.
     private var forbidden: Set<String> = []
+    /// The topics that wait for the right to read them here: their last records must be compared.
+    var unreadable: Set<String> = []
     /// The topics that could not be read there or made here at the last look, and why.
     private var postponed: [String: String] = [:]
     /// The same of the look before, so that each reason is said once.
@@ -199,11 +201,16 @@ struct MirroredTopics {
         let mayRead = try await source.topics(among: forbidden, allowing: .read)
         let mayCopy = try await target.topics(among: mayRead, allowing: .write)
         forbidden.subtract(mayCopy)
+        unreadable.formIntersection(chosen.map(\.name))
+        let mayCompare = try await target.topics(among: unreadable, allowing: .read)
+        unreadable.subtract(mayCompare)
         var readable: [TopicDescription] = []
         for topic in chosen where !givenUp.contains(topic.name) {
             if forbidden.contains(topic.name) {
                 let right = mayRead.contains(topic.name) ? "write it here" : "read it there"
                 postpone(topic.name, "the user may not \(right)")
+            } else if unreadable.contains(topic.name) {
+                postpone(topic.name, "the user may not read it here")
             } else if topic.error == nil, !topic.partitions.isEmpty {
                 readable.append(topic)
             } else {
