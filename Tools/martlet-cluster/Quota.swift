@@ -89,7 +89,7 @@ struct Quota: ToolCommand {
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
             guard limit.isEmpty, reset.isEmpty else {
-                if limit.isEmpty { await warnIfNoneIsSet(client) }
+                if limit.isEmpty { await warnIfNoneIsSet(client) } else { warnOfOuterBlanks() }
                 try await client.alterQuota(
                     user: Self.subject(user),
                     clientID: Self.subject(clientID),
@@ -126,6 +126,16 @@ struct Quota: ToolCommand {
                 ])
             }
             print(table.text, terminator: "")
+        }
+    }
+
+    /// Only warns, since a name may have blanks: a quota for `app ` does not limit `app`.
+    private func warnOfOuterBlanks() {
+        for case let name? in [user, clientID] where name.first == " " || name.last == " " {
+            Terminal.say(
+                "martlet cluster: warning: '\(name)' begins or ends with a blank, which counts as "
+                    + "a part of the name"
+            )
         }
     }
 

@@ -90,7 +90,13 @@ struct Create: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    func validate() throws { try checked(user) }
+    func validate() throws {
+        try checked(user)
+        // Only here: a user who has such a name can still be changed and deleted.
+        guard !user.lowercased().hasPrefix("user:") else {
+            throw ValidationError("'\(user)': leave out '\(user.prefix(5))', it is part of no name")
+        }
+    }
 
     func perform() async throws {
         try await cluster.withClient("martlet-user") { client in

@@ -316,6 +316,23 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a name that is probably mistyped does not pass in silence`() async throws {
+            try await TestCluster.run("odd-names", Self.oneBroker) { cluster in
+                _ = try await Self.run(cluster, "acl", "allow", "app", "--read", "orders")
+                for words in ["--group a,b", "--transactional-id '*-test'"] {
+                    let odd = try await cluster.attempt("acl", "deny app \(words)")
+                    #expect(odd.isSuccess && odd.errors.contains("warning"), "\(odd.report)")
+                }
+                let usual = try await cluster.attempt("acl", "deny app --group a 'b-*' '*'")
+                #expect(usual.isSuccess && !usual.errors.contains("warning"), "\(usual.report)")
+                let limit = "--limit=producer_byte_rate=1"
+                let quota = try await Self.run(cluster, "cluster", "quota", "--user", "app ", limit)
+                #expect(quota.errors.contains("with a blank"), "\(quota.report)")
+                let user = try await cluster.attempt("user", "create user:app")
+                #expect(user.errors.contains("leave out 'user:'"), "\(user.report)")
+            }
+        }
+
         @Test func `a signal at the question for a password ends the verb`() async throws {
             try await TestCluster.run("user-question", Self.oneBroker) { cluster in
                 let typed = try await cluster.script(
