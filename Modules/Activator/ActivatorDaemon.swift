@@ -55,6 +55,10 @@ public final class ActivatorDaemon: Sendable {
             return DaemonSetup.refuse(error, identifier: name)
         }
         guard arguments.action == .run else {
+            do throws(DaemonFailure) { try settings.checkFiles() } catch {
+                StandardErrorSink.writePlain("\(arguments.config): \(error)\n")
+                return .config
+            }
             print("\(arguments.config): \(settings.introduction)")
             return .success
         }

@@ -73,6 +73,21 @@ extension ActivatorSettings {
         return options
     }
 
+    /// Reads the files that a start needs, as far as they are no credentials of the unit.
+    func checkFiles() throws(DaemonFailure) {
+        if let encryption {
+            let names: [String?] = [encryption.authorities, encryption.certificate, encryption.key]
+            if !names.contains(where: { SettingsPath.isCredential($0 ?? "") }) {
+                _ = try Self.tls(encryption)
+            }
+        }
+        if let login, case .passwordFile(let file) = login.secret,
+            !SettingsPath.isCredential(file)
+        {
+            _ = try Self.firstLine(of: file)
+        }
+    }
+
     private static func tls(
         _ encryption: ClientSettings.Encryption
     ) throws(DaemonFailure) -> ClientTLS {

@@ -89,7 +89,8 @@ extension DaemonSettings {
 public enum SettingsPath {
     private static let prefix = "credential:"
 
-    static func isCredential(_ text: String) -> Bool { text.hasPrefix(prefix) }
+    /// Whether a text names a credential, which only the unit itself can read.
+    public static func isCredential(_ text: String) -> Bool { text.hasPrefix(prefix) }
 
     /// The path of a file; `credential:NAME` lies in the unit's own folder.
     public static func file(_ text: String) -> String {

@@ -83,6 +83,18 @@ import Testing
         #expect(read() == "new")
     }
 
+    @Test func `a check of the settings reads their files, but no credentials`() throws {
+        for text in ["tls:\n  ca: PLACEca.crt", "user: u\npassword_file: PLACEsecret"] {
+            func named(in place: String) throws -> ActivatorSettings {
+                let line = text.replacingOccurrences(of: "PLACE", with: place)
+                return try settings("topic: t\nbootstrap: a:1\n\(line)")
+            }
+            let missing = try named(in: "/nonexistent/")
+            #expect(throws: (any Error).self) { try missing.checkFiles() }
+            try named(in: "credential:").checkFiles()
+        }
+    }
+
     @Test func `a template that would not get its message, or never end, is refused`() throws {
         let read = try settings("topic: t\nbootstrap: a:1")
         let good = [
