@@ -102,23 +102,6 @@ struct RightsOptions: ParsableArguments {
         }
     }
 
-    /// Warns of groups and transactional ids that look like a list or a pattern.
-    ///
-    /// They are not refused: unlike the name of a topic, these may have any letters.
-    private func warnOfOddNames() {
-        let groups: [ResourceArgument] = group.map { $0.value }
-        let ids: [ResourceArgument] = transactionalID.map { $0.value }
-        for place in on + groups + ids where place.resource.kind != .topic {
-            let name = place.resource.name
-            if name == AccessRule.wildcard, place.pattern == .literal { continue }
-            guard name.contains(where: { $0 == "," || $0 == "*" }) else { continue }
-            Terminal.say(
-                "martlet acl: warning: '\(name)' counts letter by letter. Put blanks between "
-                    + "names, and '*' only at the end"
-            )
-        }
-    }
-
     /// A rule for each right.
     func rules(_ permission: AccessRule.Permission, _ principal: String) -> [AccessRule] {
         var wanted: [(AccessOperation, ResourceArgument)] = []
@@ -164,7 +147,6 @@ struct RightsOptions: ParsableArguments {
         _ user: PrincipalArgument,
         _ cluster: ClusterOptions
     ) async throws {
-        warnOfOddNames()
         let rules = rules(permission, user.text)
         warnOfOddNames()
         try await cluster.withClient("martlet-acl") { client in
