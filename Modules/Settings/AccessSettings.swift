@@ -10,10 +10,7 @@ public struct AccessSettings: Equatable, Sendable {
 
 extension SettingsReader {
     func accessSettings() -> AccessSettings {
-        // A template leaves this where a variable is not set, and the default lets everybody in.
-        if let place = line("authorization"), !hasValue("authorization") {
-            problems.add(place, "authorization must be true or false, not nothing")
-        }
+        refuseWithoutValue("authorization")
         return AccessSettings(
             isEnforced: flag("authorization", default: false),
             superUsers: list("super_users", countMax: 1_000).compactMap { text, line in

@@ -147,9 +147,11 @@ public struct BrokerSettings: Equatable, Sendable {
         tls = reader.tlsSettings()
         http = reader.httpSettings()
         clientListeners = reader.clientListeners()
+        // Beside other listeners `off` may be meant, and the default asks nobody who they are.
+        if !clientListeners.isEmpty { group.refuseWithoutValue("client") }
         console = reader.consoleSettings()
         insecureClients = reader.flag("insecure_clients", default: false)
-        principalRules = reader.list("principal_rules", countMax: 100).map(\.text)
+        principalRules = reader.principalRules()
         advertised = Advertised(
             client: reader.advertisedClient(listeners.client, client, clientListeners),
             peer: peer ?? listeners.peer
@@ -199,6 +201,11 @@ extension SettingsReader {
             missing("broker_id", "a number that no other broker of the cluster has")
         }
         return id.map { BrokerID(BrokerID.RawValue($0)) }
+    }
+
+    fileprivate func principalRules() -> [String] {
+        refuseWithoutValue("principal_rules")
+        return list("principal_rules", countMax: 100).map(\.text)
     }
 
     fileprivate func catchUpBytesPerSecond() -> Int {

@@ -122,6 +122,7 @@ extension SettingsReader {
                     + ListenerAddress.usualName
             )
         }
+        refuseWithoutValue("tls", "sasl")
         let address = optionalAddress("address")
         let advertised = optionalAddress("advertised")
         let tls = choice("tls", default: ListenerTLS.off)

@@ -39,7 +39,9 @@ extension ClientSettings {
 extension SettingsReader {
     /// `tls: true`, or a group of keys that says more; nil for `false`, which is the default.
     func encryption() -> ClientSettings.Encryption? {
+        refuseWithoutValue("tls")
         guard let group = optionalGroup("tls") else { return nil }
+        group.refuseWithoutValue("ca")
         let encryption = ClientSettings.Encryption(
             authorities: group.optionalText("ca"),
             certificate: group.optionalText("certificate"),

@@ -105,7 +105,8 @@ extension SettingsReader {
     static let millisecondsMax = 600_000
 
     func peerSettings() -> PeerSettings {
-        PeerSettings(
+        refuseWithoutValue("peer_allow_list")
+        return PeerSettings(
             controllers: controllers(),
             insecurePeers: flag("insecure_peers", default: false),
             tls: peerTLSSettings(),

@@ -33,6 +33,7 @@ extension SettingsReader {
 
     func consoleSettings() -> ConsoleSettings {
         let group = group("console")
+        group.refuseWithoutValue("enabled")
         let listener = group.text("listener", default: "auto")
         return ConsoleSettings(
             isEnabled: group.flag("enabled", default: true),

@@ -30,7 +30,8 @@ public struct HTTPSettings: Equatable, Sendable {
 
 extension SettingsReader {
     func httpSettings() -> HTTPSettings {
-        HTTPSettings(
+        refuseWithoutValue("http_tls")
+        return HTTPSettings(
             tls: choice("http_tls", default: .off),
             isInsecure: flag("insecure_http", default: false)
         )

@@ -36,6 +36,7 @@ extension SettingsReader {
 
     /// How long a login counts; 0 for ever.
     func loginLifetime() -> Duration {
-        .seconds(60 * integer("login_lifetime_minutes", default: 0, in: 0...525_600))
+        refuseWithoutValue("login_lifetime_minutes")
+        return .seconds(60 * integer("login_lifetime_minutes", default: 0, in: 0...525_600))
     }
 }

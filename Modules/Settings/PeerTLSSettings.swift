@@ -30,7 +30,9 @@ public struct PeerTLSSettings: Equatable, Sendable {
 
 extension SettingsReader {
     func peerTLSSettings() -> PeerTLSSettings {
+        refuseWithoutValue("peer_tls")
         let group = group("peer_tls")
+        group.refuseWithoutValue("mode", "revoked")
         let folder = "/etc/martlet/tls"
         let text = group.text("identity", default: PeerURIPattern.standard.description)
         let identity = PeerURIPattern(text)

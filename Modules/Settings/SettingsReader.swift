@@ -49,6 +49,21 @@ final class SettingsReader {
     /// Whether a key is there with a value, which may be a wrong one.
     func hasValue(_ key: String) -> Bool { entry(key) != nil }
 
+    /// Adds a problem for each of these keys that stands there without a value.
+    ///
+    /// It is for keys whose default protects nothing: a template leaves such a line where a
+    /// variable is not set, and so does a file that was cut short.
+    func refuseWithoutValue(_ keys: String...) {
+        for key in keys {
+            guard let place = line(key), !hasValue(key) else { continue }
+            problems.add(
+                place,
+                "\(prefix)\(key) has no value, and its default protects less: give it one, or "
+                    + "take the line out"
+            )
+        }
+    }
+
     /// The line of a key, for a problem that concerns two keys.
     func line(_ key: String) -> Int? { entries.first { $0.key == key }?.line }
 

@@ -18,6 +18,7 @@ public struct TLSSettings: Equatable, Sendable {
 extension SettingsReader {
     func tlsSettings() -> TLSSettings {
         let group = group("tls")
+        group.refuseWithoutValue("revoked")
         let folder = "/etc/martlet/tls"
         return TLSSettings(
             certificate: group.text("certificate", default: "\(folder)/server.crt"),

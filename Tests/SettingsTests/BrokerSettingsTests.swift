@@ -206,11 +206,6 @@ private let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
         #expect(problems(least + "data_directory: ./~/a\n") == [])
     }
 
-    @Test func `authorization without a value is not taken for off`() {
-        let found = problems(least + "authorization:\n")
-        #expect(found == ["b.yaml:3: authorization must be true or false, not nothing"])
-    }
-
     @Test func `a number of copies is auto or a number`() throws {
         let settings = try BrokerSettings.parse(least + "default_replication_factor: auto\n")
         #expect(settings.defaultReplicationFactor == nil)

@@ -113,6 +113,8 @@ import Testing
             ("contexts:\n  a:\n    bootstrp: h:1", "did you mean \"contexts.a.bootstrap\"?"),
             ("contexts:\n  a:\n    bootstrap: h:1\n    output: xml", "one of text, json"),
             ("context: b\ncontexts:\n  a:\n    bootstrap: h:1", "there is no context \"b\""),
+            ("contexts:\n  a:\n    bootstrap: h:1\n    tls:", "contexts.a.tls has no value"),
+            ("contexts:\n  a:\n    bootstrap: h:1\n    tls:\n      ca:", "a.tls.ca has no value"),
             ("contexts: [a]", "contexts must be a group of keys, not a list"),
         ]
     )
