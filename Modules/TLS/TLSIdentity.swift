@@ -87,6 +87,15 @@ public final class TLSIdentity: Sendable {
             warn("Clients may refuse \(files.certificate): \(doubts.joined(separator: "; "))")
         }
         for doubt in found.doubts(of: files) { warn(doubt) }
+        // A list that is empty or half written is a sound one, too.
+        let dropped = held.revoked.subtracting(found.revoked)
+        if let path = files.revoked, let first = dropped.min() {
+            let more = dropped.count > 1 ? " and \(dropped.count - 1) more" : ""
+            warn(
+                "\(path) no longer lists \(first)\(more): what it lacks is not refused as revoked "
+                    + "any more. If the file was cut short, mend it and reload"
+            )
+        }
         return true
     }
 

@@ -121,11 +121,24 @@ import Testing
         try folder.write("revoked", "abc")
         let identity = try folder.identity("server", revoked: "revoked")
         #expect(identity.doubts.isEmpty)
-        try folder.write("revoked", folder.authority.certificate.serial)
+        try folder.write("revoked", "abc\n" + folder.authority.certificate.serial)
         var said = ""
         _ = try identity.reload { said += $0 }
         #expect(said.contains("the authority CN=Test authority"))
         #expect(identity.doubts == [said])
+    }
+
+    @Test(arguments: [("", "abc and 1 more"), ("abc\nde", "def")])
+    func `a reload warns of a list of revoked ones that was cut short`(
+        rest: String,
+        lost: String
+    ) throws {
+        try folder.write("revoked", "abc\ndef\n")
+        let identity = try folder.identity("server", revoked: "revoked")
+        try folder.write("revoked", rest)
+        var said = ""
+        _ = try identity.reload { said += $0 }
+        #expect(said.contains("no longer lists \(lost):"))
     }
 
     @Test func `a daemon changes to a new authority step by step`() throws {
