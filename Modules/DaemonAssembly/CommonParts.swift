@@ -171,6 +171,9 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
                 let server = peerServer.withLock { $0 }
                 server?.use(access.allowList)
                 server?.use(access.networks)
+                if new.peers.peerAllowList.isEmpty, !running.peers.peerAllowList.isEmpty {
+                    LogLines.allowListGone(logger)
+                }
                 start.pipeline.level = DaemonSetup.level(new.logLevel)
                 running.peers.peerAllowList = new.peers.peerAllowList
                 running.peers.peerNetworks = new.peers.peerNetworks

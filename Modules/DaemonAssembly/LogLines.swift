@@ -32,6 +32,15 @@ enum LogLines {
         logger.warning("settings: a restart is needed for \(keys.joined(separator: ", "))")
     }
 
+    static func allowListGone(_ logger: Logger) {
+        logger.warning(
+            """
+            settings: peer_allow_list is empty or missing now, so peers may connect from every \
+            address. If the file was cut short, mend it and reload
+            """
+        )
+    }
+
     static func certificateRefused(_ name: String, _ error: TLSError, _ logger: Logger) {
         logger.error(
             "The \(name) certificate stays as it was: \(error)",

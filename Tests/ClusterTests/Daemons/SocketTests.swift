@@ -126,6 +126,20 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a reload warns when the list of allowed peers is gone`() async throws {
+            try await Self.withStoppedBroker("reload-opens") { _, broker in
+                let list = "peer_allow_list: [127.0.0.0/8]"
+                try broker.addSetting(list)
+                try broker.start()
+                try await broker.waitUntilReady()
+                try broker.changeSetting(list, to: "")
+                broker.send(SIGHUP)
+                try await eventually("the journal warns") {
+                    broker.logTail.contains("peers may connect from every address")
+                }
+            }
+        }
+
         /// A cluster whose only broker has been stopped, so that the body starts it as it likes.
         private static func withStoppedBroker(
             _ name: String,
