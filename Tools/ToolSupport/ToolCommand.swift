@@ -132,6 +132,7 @@ extension ToolCommand {
         do {
             var command = try await asyncParseAsRoot()
             if var tool = command as? any AsyncParsableCommand {
+                refuseRepeatedOption(of: type(of: command))
                 try await tool.run()
             } else {
                 try command.run()
@@ -151,6 +152,14 @@ extension ToolCommand {
 }
 
 extension ToolCommand {
+    /// Ends a tool that has got two values for an option that takes one.
+    private static func refuseRepeatedOption(of command: any ParsableCommand.Type) {
+        let words = Array(CommandLine.arguments.dropFirst())
+        guard let name = RepeatedOptions.first(in: words, of: command) else { return }
+        Terminal.say("\(_commandName): \(name) is given twice, but takes one value: see --help")
+        Glibc.exit(ToolStatus.usage.rawValue)
+    }
+
     /// Ends a tool whose first word is none of its subcommands, and names the nearest one.
     ///
     /// The parser alone would call it an unexpected argument.

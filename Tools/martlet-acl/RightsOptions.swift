@@ -52,20 +52,8 @@ struct RightsOptions: ParsableArguments {
     )
     var on: [ResourceArgument] = []
 
-    // A list, since of a single value the parser would keep the last without a word.
-    @Option(
-        name: .customLong("host"),
-        help: ArgumentHelp("Only for calls from this address.", valueName: "ip")
-    )
-    var hosts: [HostArgument] = []
-
-    var host: HostArgument? { hosts.first }
-
-    func validate() throws {
-        guard hosts.count <= 1 else {
-            throw ValidationError("--host is given twice: run the command for each address")
-        }
-    }
+    @Option(help: ArgumentHelp("Only for calls from this address.", valueName: "ip"))
+    var host: HostArgument?
 
     /// Whether nothing is named.
     var isEmpty: Bool {

@@ -24,12 +24,11 @@ struct Reassign: ToolCommand {
     @Argument(help: "Topics, or partitions of topics.", transform: TopicPlace.parse)
     var places: [TopicPlace]
 
-    // A list, since of a single value the parser would keep the last without a word.
     @Option(
         name: .customLong("to"),
         help: ArgumentHelp("The brokers, the preferred leader first.", valueName: "broker,...")
     )
-    var targets: [String] = []
+    var brokers: String?
 
     @Flag(help: "Go back to where the copies were before.")
     var cancel = false
@@ -42,12 +41,7 @@ struct Reassign: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    private var brokers: String? { targets.first }
-
     func validate() throws {
-        guard targets.count <= 1 else {
-            throw ValidationError("--to is given twice: name all brokers at once, as in --to 1,2,4")
-        }
         guard (brokers == nil) == cancel else {
             throw ValidationError("give either --to BROKER,... or --cancel")
         }

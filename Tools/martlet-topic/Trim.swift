@@ -29,19 +29,13 @@ struct Trim: ToolCommand {
     )
     var before: String
 
-    // A list, since of a single value the parser would keep the last without a word.
-    @Option(
-        name: [.customShort("p"), .customLong("partition")],
-        help: ArgumentHelp("One partition only; all of them if not given.", valueName: "partition")
-    )
-    var givenPartitions: [Int32] = []
+    @Option(name: .shortAndLong, help: "One partition only; all of them if not given.")
+    var partition: Int32?
 
     @Flag(help: "Do not ask.")
     var yes = false
 
     @OptionGroup var cluster: ClusterOptions
-
-    private var partition: Int32? { givenPartitions.first }
 
     /// The offset that was given, -1 for the end; nil if it was none.
     private var offset: Int64? {
@@ -56,9 +50,6 @@ struct Trim: ToolCommand {
 
     func validate() throws {
         try checked([name])
-        guard givenPartitions.count <= 1 else {
-            throw ValidationError("--partition is given twice: run the command for each one")
-        }
         guard offset != nil || time != nil else {
             throw ValidationError(
                 "--before takes an offset, 'end', or a time such as \(TimeText.examples)"

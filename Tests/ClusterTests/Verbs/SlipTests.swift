@@ -59,6 +59,7 @@ extension ClusterTests {
             ("acl", "deny app --read t --host 10.0.0.1 --host 10.0.0.2"),
             ("topic", "trim t -p 0 --partition 1 --before end --yes"),
             ("cluster", "reassign t --to 1 --to 2 --to 3 --yes"),
+            ("topic", "delete t --yes --bootstrap 127.0.0.1:1 --bootstrap 127.0.0.1:2"),
         ])
         func `of two values the last is not taken alone`(verb: String, words: String) async throws {
             try await Self.expectRefusal(verb, words, saying: "is given twice")
