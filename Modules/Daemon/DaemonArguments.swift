@@ -47,6 +47,11 @@ public struct DaemonArguments: Equatable, Sendable {
                     action = .refuse("\(program): \(option) needs a value\n\(help)")
                     return
                 }
+                // Who names two files expects both to count.
+                if option != "--data-directory", !config.isEmpty, config != text {
+                    action = .refuse("\(program): \(option) is given twice\n\(help)")
+                    return
+                }
                 if option == "--data-directory" { dataDirectory = text } else { config = text }
                 continue
             default:

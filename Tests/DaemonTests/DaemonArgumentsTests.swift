@@ -32,6 +32,7 @@ private func read(_ arguments: String...) -> DaemonArguments {
             (["--config"], "brokerd: --config needs a value"),
             (["--config="], "brokerd: --config needs a value"),
             (["--config", "b", "--port", "1"], "brokerd: unknown argument --port"),
+            (["-c", "a", "--config", "b"], "brokerd: --config is given twice"),
             (["--config", "b", "extra"], "brokerd: unknown argument extra"),
             (["--check-config=1"], "brokerd: --check-config takes no value"),
         ]
