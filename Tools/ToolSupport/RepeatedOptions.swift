@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import Model
 
 /// Finds an option that takes one value and has got two: the parser would keep the last one
 /// without a word.
@@ -53,6 +54,9 @@ enum RepeatedOptions {
     /// The options that take a value, by each of their names.
     private static func options(of command: any ParsableCommand.Type) -> [String: Parameter] {
         let json = Data(command._dumpHelp().utf8)
+        guard (try? json.withUnsafeBytes { try JSONNesting.validate($0) }) != nil else {
+            return [:]
+        }
         let description = try? JSONDecoder().decode(Description.self, from: json)
         let all: [Parameter] = description?.command.arguments ?? []
         var found: [String: Parameter] = [:]
