@@ -49,7 +49,7 @@ extension BrokerDaemon {
                 let channel = try await broker.run { [common] broker in
                     KafkaListener.adopt(socket, broker: broker, on: common.group, as: known)
                 }.get()
-                opened(channel, on: listener.address)
+                opened(channel, on: listener.address, listener.key)
             } catch {
                 throw DaemonFailure.cannotListen(on: listener.address, listener.key, error)
             }

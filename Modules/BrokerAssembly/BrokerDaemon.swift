@@ -16,6 +16,7 @@ import ServiceLifecycle
 public import Settings
 import Synchronization
 import Systemd
+import TLS
 
 /// The parts of brokerd, and the steps that start and stop them.
 ///
@@ -228,13 +229,8 @@ public final class BrokerDaemon: Sendable {
     }
 
     /// Remembers a listener for clients, to close it when the broker stops.
-    ///
-    /// Without it the broker would lead partitions that its clients cannot reach, so it ends then.
-    func opened(_ listener: any Channel, on address: Address) {
-        clients.add(listener) { [control = common.control] in
-            let reason = "the socket for clients on \(address) has failed and is closed"
-            control.fail(.failure, reason: reason)
-        }
+    func opened(_ listener: any Channel, on address: Address, _ key: String) {
+        clients.add(listener, lost: common.endWithoutListener(on: address, key))
     }
 
     /// Hands the leaderships over, and closes the listeners for Kafka clients.

@@ -3,7 +3,6 @@ public import Model
 public import NIOCore
 import NIOHTTP1
 import NIOPosix
-import Synchronization
 public import TLS
 public import Telemetry
 
@@ -47,7 +46,7 @@ public final class ConsoleServer: Sendable {
     private let limits: Limits
     private let health: @Sendable () -> HealthReport
     private let routes: (any ConsoleRoutes)?
-    private let listener = Mutex<(any Channel)?>(nil)
+    private let listener = OpenListeners()
     private let connections: GaugeMetric
 
     /// Describes the listener; ``bind(_:)`` opens it.
@@ -79,28 +78,21 @@ public final class ConsoleServer: Sendable {
     ///   - address: where to listen.
     ///   - tls: the certificate that clients are shown; nil for HTTP without TLS.
     ///   - clients: whether clients have to show a certificate, too.
+    ///   - lost: called if the listener closes before ``close()``.
     public func bind(
         _ address: Address,
         tls: TLSIdentity? = nil,
-        clients: ClientCertificates = .none
+        clients: ClientCertificates = .none,
+        lost: @escaping @Sendable () -> Void = {}
     ) async throws -> Address {
         let socket = try address.forListening()
-        return keep(try await bootstrap(tls, clients).bind(to: socket).get(), address)
+        let channel = try await bootstrap(tls, clients).bind(to: socket).get()
+        listener.add(channel, lost: lost)
+        return Address(host: address.host, port: channel.localAddress?.port ?? address.port)
     }
 
     /// Stops listening; open connections end with their request.
-    public func close() async {
-        let channel = listener.withLock { listener in
-            defer { listener = nil }
-            return listener
-        }
-        try? await channel?.close().get()
-    }
-
-    private func keep(_ channel: any Channel, _ address: Address) -> Address {
-        listener.withLock { $0 = channel }
-        return Address(host: address.host, port: channel.localAddress?.port ?? address.port)
-    }
+    public func close() async { await listener.close() }
 
     private func bootstrap(_ tls: TLSIdentity?, _ clients: ClientCertificates) -> ServerBootstrap {
         let (metrics, limits, routes, health) = (metrics, limits, routes, health)

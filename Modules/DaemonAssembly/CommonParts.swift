@@ -184,6 +184,15 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
 
     // MARK: Services
 
+    /// What a listener calls when its socket is gone for good; `key` is its key in the settings.
+    ///
+    /// The daemon ends: it would go on leading, and seem healthy, while nobody new can reach it.
+    /// The next start opens another socket.
+    public func endWithoutListener(on address: Address, _ key: String) -> @Sendable () -> Void {
+        let reason = "cannot listen on \(address) (\(key)) any more: the socket has failed"
+        return { [control] in control.fail(.failure, reason: reason) }
+    }
+
     /// Serves metrics and health.
     ///
     /// - Parameters:
@@ -210,7 +219,10 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
             start: { [self] in
                 let tls = settings.http.tls == .off ? nil : serverTLS
                 let clients: ClientCertificates = settings.http.tls == .mutual ? .required : .none
-                do { _ = try await console.bind(address, tls: tls, clients: clients) } catch {
+                let lost = endWithoutListener(on: address, "listeners.http")
+                do {
+                    _ = try await console.bind(address, tls: tls, clients: clients, lost: lost)
+                } catch {
                     throw DaemonFailure.cannotListen(on: address, "listeners.http", error)
                 }
             },
@@ -233,6 +245,7 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
                 options.fit(sockets: fileShares.peers, of: fileShares.limit)
                 options.insecurePeers = settings.peers.insecurePeers
                 options.tls = peerTLS
+                options.lost = endWithoutListener(on: address, "listeners.peer")
                 let server = InterBrokerListener(
                     address: address,
                     requestConfigs: requests.table,

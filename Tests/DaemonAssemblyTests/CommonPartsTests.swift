@@ -176,6 +176,19 @@ import Testing
         await console.stop()
     }
 
+    @Test func `a lost listener ends the daemon so that systemd starts it again`() async throws {
+        let common = try makeParts()
+        let lost = common.endWithoutListener(on: Address(host: "::1", port: 9), "listeners.peer")
+        lost()
+        var first: DaemonFailure?
+        for await event in common.control.events {
+            if case .fail(let failure) = event { first = failure }
+            break
+        }
+        #expect(first?.status == .failure)
+        #expect(first?.reason.contains("(listeners.peer) any more") == true)
+    }
+
     @Test func `a reload applies what can be applied at once`() throws {
         let common = try makeParts()
         let reload = common.settingsReload()

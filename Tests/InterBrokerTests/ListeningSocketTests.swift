@@ -40,6 +40,28 @@ import Testing
         #expect(!ListeningSocket.isBound(socket, to: Address(host: "::", port: port)))
     }
 
+    @Test(.timeLimit(.minutes(1)), arguments: [false, true])
+    func `only a socket that is taken away counts as lost`(isTaken: Bool) async throws {
+        let socket = try ListeningSocket.bind(Address(host: "127.0.0.1", port: 0))
+        let (losses, loss) = AsyncStream<Void>.makeStream()
+        let acceptor = try ConnectionAcceptor(
+            socket,
+            take: { connection, _ in _ = close(connection) },
+            failed: { _ in },
+            lost: { _ = loss.yield() }
+        )
+        var told = losses.makeAsyncIterator()
+        if isTaken {
+            // To a listening socket this does what `ss -K` does.
+            shutdown(socket, Int32(SHUT_RDWR))
+            _ = await told.next()
+        }
+        await acceptor.stop()
+        loss.finish()
+        let isToldMore = await told.next() != nil
+        #expect(!isToldMore)
+    }
+
     @Test func `an address that is taken is refused in the system's words`() throws {
         let socket = try ListeningSocket.bind(Address(host: "127.0.0.1", port: 0))
         defer { close(socket) }

@@ -28,10 +28,12 @@ final class ConnectionAcceptor: Sendable {
     /// Starts to accept; the socket belongs to this object from now on, unless this throws.
     ///
     /// - Parameter failed: hears of the first error in a row.
+    /// - Parameter lost: called once if the socket does not listen any more.
     init(
         _ socket: NIOBSDSocket.Handle,
         take: @escaping Take,
-        failed: @escaping @Sendable (IOError) -> Void
+        failed: @escaping @Sendable (IOError) -> Void,
+        lost: @escaping @Sendable () -> Void
     ) throws(IOError) {
         var pair: [Int32] = [-1, -1]
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
@@ -42,7 +44,7 @@ final class ConnectionAcceptor: Sendable {
         else { throw IOError(errnoCode: errno, reason: "listen") }
         self.socket = socket
         (stopSignal, stopSender) = (pair[0], pair[1])
-        NamedThread.start(name: "peer accept") { [self] in run(take, failed) }
+        NamedThread.start(name: "peer accept") { [self] in run(take, failed, lost) }
     }
 
     /// Closes the socket, once; nothing is taken after this has returned.
@@ -55,15 +57,21 @@ final class ConnectionAcceptor: Sendable {
         close(stopSender)
     }
 
-    private func run(_ take: Take, _ failed: (IOError) -> Void) {
+    private func run(_ take: Take, _ failed: (IOError) -> Void, _ lost: () -> Void) {
         var watched = [stopSignal, socket].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         var isFailing = false
+        var isLost = false
         while true {
             poll(&watched, isFailing ? 1 : 2, isFailing ? Self.pauseMilliseconds : -1)
             if watched[0].revents != 0 { break }
             let error = acceptSome(take)
             if let error, !isFailing { failed(error) }
             isFailing = error != nil
+            // Other errors pass. This one means that the kernel has taken the socket away.
+            if error?.errnoCode == EINVAL, !isLost {
+                isLost = true
+                lost()
+            }
         }
         close(socket)
         close(stopSignal)

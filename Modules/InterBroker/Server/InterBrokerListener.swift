@@ -73,7 +73,8 @@ public final class InterBrokerListener: Sendable {
                 take: { [shared, group] in Self.take($0, from: $1, shared, group) },
                 failed: { [shared] in
                     InterBrokerLogLines.acceptFailed(reason(of: $0), shared.logger)
-                }
+                },
+                lost: shared.options.lost
             )
             server.withLock { $0 = acceptor }
         } catch {

@@ -41,6 +41,8 @@ public struct ListenerOptions: Sendable {
     public var insecurePeers = false
     /// How peers speak TLS; nil if they do not.
     public var tls: PeerTLS?
+    /// Called once, on any thread, if the socket does not listen any more; must not block.
+    public var lost: @Sendable () -> Void = {}
     /// Where requests are counted.
     public var metrics: any MetricsFactory = MetricsSystem.factory
     /// Reads this machine's addresses; the start logs a warning if that fails.

@@ -1,9 +1,8 @@
 import NIOCore
 import NIOPosix
 import Synchronization
+import TLS
 import Testing
-
-@testable import BrokerAssembly
 
 @Suite struct OpenListenersTests {
     @Test(arguments: [false, true])
