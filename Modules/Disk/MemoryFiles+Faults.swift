@@ -110,6 +110,9 @@ extension MemoryFiles {
     /// overwrite has, goes on.
     public func setCapacity(_ bytes: Int?) { change { $0.capacity = bytes } }
 
+    /// Lets the question for the room fail with `EIO`, or work again.
+    public func hideRoom(_ hides: Bool) { change { $0.hidesRoom = hides } }
+
     /// What all files hold together; bytes.
     public var usedBytes: Int { peek { $0.usedBytes } }
 

@@ -34,6 +34,8 @@ public final class MemoryFiles: FileStore {
         var writesOut: [String] = []
         /// How many bytes all files together may have; nil without a limit.
         var capacity: Int?
+        /// Whether the question for the room fails.
+        var hidesRoom = false
         var log: [String]?
         var readsAhead: [String] = []
         var bytesRead = 0
@@ -150,7 +152,8 @@ public final class MemoryFiles: FileStore {
     /// How much room there is below the capacity; a great deal without one.
     public func room(of directory: String) throws(DiskError) -> DiskRoom {
         try withState { state throws(DiskError) in
-            DiskRoom(
+            guard !state.hidesRoom else { throw DiskError(.room, directory, EIO) }
+            return DiskRoom(
                 bytesFree: UInt64(state.bytesFree(besides: 0)),
                 bytesTotal: UInt64(state.capacity ?? 1 << 40)
             )

@@ -30,6 +30,13 @@ struct DiskView {
     var isNearLimit = false
     /// Whether the end of the allowance was reported.
     var hasRefused = false
+    /// At how many looks in a row the file system has not said how much room it has.
+    var failedLooks = 0
+
+    /// After so many of these the room counts as unknown; a single failure is no news.
+    static let failedLooksMax = 5
+    /// Whether the looks keep failing, so that all of this is old.
+    var isUnknown: Bool { failedLooks >= Self.failedLooksMax }
 }
 
 /// What a look at the disk has shown.
@@ -127,9 +134,14 @@ extension RaftManager {
         for storage in storages { storage.log.allowReferences() }
     }
 
-    /// Takes what a look at the disk of a directory has shown; nil is no news.
+    /// Takes what a look at the disk of a directory has shown; nil if the look has failed.
     private func take(_ look: DiskLook?, of storage: StorageDirectory) {
         storage.disk.isLooking = false
+        let wasUnknown = storage.disk.isUnknown
+        storage.disk.failedLooks = look == nil ? storage.disk.failedLooks + 1 : 0
+        if storage.disk.isUnknown != wasUnknown, shard.number == 0 {
+            StorageLogLines.room(isKnown: wasUnknown, in: storage.log.path, logger)
+        }
         guard let look else { return }
         storage.metrics.bytesFree.set(Int(clamping: look.room.disk.bytesFree))
         storage.metrics.bytes.set(Int(clamping: look.room.disk.bytesTotal))
@@ -191,6 +203,11 @@ extension RaftManager {
         let state = diskState
         let crowded = storages.filter { $0.disk.state == state }
         return crowded.count == storages.count ? [] : crowded.map(\.log.path)
+    }
+
+    /// The paths of the directories whose file systems no longer say how much room they have.
+    public var directoriesOfUnknownRoom: [String] {
+        storages.filter { $0.disk.isUnknown }.map(\.log.path)
     }
 
     /// Whether the disk of a group's member has room for clients' records, as far as is known here.

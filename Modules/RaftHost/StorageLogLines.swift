@@ -38,6 +38,20 @@ public enum StorageLogLines {
         )
     }
 
+    /// A file system has stopped saying how much room it has, or says it again.
+    static func room(isKnown: Bool, in path: String, _ logger: Logger) {
+        if isKnown {
+            logger.notice("The file system of \(path) says again how much room it has")
+        } else {
+            logger.error(
+                """
+                The file system of \(path) no longer says how much room it has, so a disk that \
+                fills up is not noticed in time. Look at it: df \(path); dmesg
+                """
+            )
+        }
+    }
+
     /// Names the inodes if they are scarcer than the bytes: `df` alone would show room.
     static func freeShare(of room: DiskRoom) -> String {
         let bytes = DiskRoom(bytesFree: room.bytesFree, bytesTotal: room.bytesTotal)

@@ -302,6 +302,19 @@ import Testing
         #expect(reserve.bytes == 4 << 10)
     }
 
+    @Test func `a file system that stops telling its room is named once`() throws {
+        let (cluster, host) = try started()
+        host.files.hideRoom(true)
+        let isNamed = cluster.run { host.manager?.directoriesOfUnknownRoom == ["/data"] }
+        #expect(isNamed)
+        _ = cluster.run(ticks: 30) { false }
+        host.files.hideRoom(false)
+        let isOver = cluster.run { host.manager?.directoriesOfUnknownRoom.isEmpty == true }
+        #expect(isOver)
+        let lines = host.log.texts.filter { $0.hasPrefix("The file system of /data") }
+        #expect(lines.map { $0.contains("again") } == [false, true])
+    }
+
     @Test func `a daemon without clients does not say that it refuses their records`() throws {
         let cluster = HostCluster(hosts: 1)
         let host = cluster.hosts[0]

@@ -37,6 +37,8 @@ enum Trouble: Equatable, Sendable {
     case hangingReads(directory: String)
     /// A write or a sync in a data directory has been under way for ten seconds.
     case hangingWrites(directory: String)
+    /// The file system of a data directory no longer says how much room it has.
+    case unknownRoom(directory: String)
     /// The only copy of a partition was started without any whole state.
     case lostState(topic: String, partition: Int32)
     /// Only copies were started from a write-ahead log that may lack their newest records.
@@ -68,6 +70,7 @@ enum Trouble: Equatable, Sendable {
         case staleMetadata = "stale_metadata"
         case hangingReads = "hanging_reads"
         case hangingWrites = "hanging_writes"
+        case unknownRoom = "unknown_room"
         case lostState = "lost_state"
         case lostRecords = "lost_records"
         case stalledCopy = "stalled_copy"
@@ -95,6 +98,7 @@ enum Trouble: Equatable, Sendable {
         case .staleMetadata: .staleMetadata
         case .hangingReads: .hangingReads
         case .hangingWrites: .hangingWrites
+        case .unknownRoom: .unknownRoom
         case .lostState: .lostState
         case .lostRecords: .lostRecords
         case .stalledCopy: .stalledCopy
@@ -138,6 +142,7 @@ enum Trouble: Equatable, Sendable {
         case .staleMetadata: "it cannot fetch the newest metadata in time"
         case .hangingReads(let directory): "reads from \(directory) do not return in time"
         case .hangingWrites(let directory): "writes to \(directory) do not return in time"
+        case .unknownRoom(let directory): "it cannot find out how much room \(directory) has"
         case .lostState(let topic, let number):
             "\(topic)-\(number) has lost its saved state, and any delayed messages in it"
         case .lostRecords(let directory):
@@ -206,6 +211,9 @@ enum Trouble: Equatable, Sendable {
         case .hangingWrites:
             "Producers wait, unless most copies lie on sound disks. Look at the disk: dmesg; "
                 + "iostat -x 1; smartctl -a. If several brokers say so, look at what they share."
+        case .unknownRoom:
+            "It does not notice in time when that disk fills up, and ends when its write-ahead "
+                + "log needs a new file. Look at the file system on its machine: df; dmesg."
         case .lostState:
             "Its records are there. The broker's journal says \"blank state\" of each such "
                 + "partition. martlet delayed list TOPIC shows what still waits: send the rest "
@@ -306,6 +314,15 @@ extension Shard {
         // The broker does not count as serving meanwhile, so this must not outlast its cause.
         guard let first = hanging.first else { return shared.limits.troubles.end(.hangingWrites) }
         shared.limits.troubles.note(.hangingWrites(directory: first.path))
+    }
+
+    /// Notes a disk whose room is unknown; once a second.
+    func lookAtRoom() {
+        guard others.number == 0 else { return }
+        guard let path = manager.directoriesOfUnknownRoom.first else {
+            return shared.limits.troubles.end(.unknownRoom)
+        }
+        shared.limits.troubles.note(.unknownRoom(directory: path))
     }
 
     /// Notes copies whose members have differed from the metadata at seven looks in a row.

@@ -173,6 +173,7 @@ final class Shard {
         lookAtReaders()
         leaveStuckReaders()
         lookAtWriters()
+        lookAtRoom()
         // Without controllers no leader moves: the list of replicas may have changed.
         if isLed { returnLeaders(ticks) }
         if isLed { reportStepDowns(again: false) }
