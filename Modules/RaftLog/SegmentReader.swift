@@ -315,6 +315,7 @@ struct SegmentReader {
         var expected = ExpectedHeaders()
         // A note may name the checksum of the next batch, and nothing else repeats that.
         var followsCommand = false
+        var passed: DamagedEntry?
         func give(_ row: EntryRow, _ bytes: [UInt8]) {
             followsCommand = row.isCommand
             guard headersOnly, row.isBatch, let header = RecordBatchHeader(bytes) else {
@@ -338,8 +339,8 @@ struct SegmentReader {
             var window = ReadWindow(source: source(span, "log"))
             for row in rows {
                 do throws(RaftLogError) {
-                    let mayBeEnough =
-                        row.isBatch && headersOnly && !followsCommand && !row.flags.contains(.lost)
+                    if row.flags.contains(.lost) { throw lost(row, in: span, after: passed) }
+                    let mayBeEnough = row.isBatch && headersOnly && !followsCommand
                     let head = mayBeEnough ? try header(of: row, &window) : []
                     guard let header = RecordBatchHeader(head), expected.contains(header) else {
                         give(row, try payload(of: row, in: span).copyBytes())
@@ -353,10 +354,24 @@ struct SegmentReader {
                     guard case .entryDamaged(let entry) = error, passes(row, entry) else {
                         throw error
                     }
+                    passed = entry
                 }
             }
             index += UInt64(rows.count)
         }
+    }
+
+    /// The error for a lost row: that of an earlier row, if they are of one gap.
+    ///
+    /// To find it anew, all batches of the gap are read several times.
+    private func lost(
+        _ row: EntryRow,
+        in span: GroupView.Span,
+        after known: DamagedEntry?
+    ) -> RaftLogError {
+        guard let known, row.index <= known.last, known.mayBeWhole || isLostForEver(row, in: span)
+        else { return lost(row, in: span) }
+        return .entryDamaged(known)
     }
 
     /// The damage of an entry whose row says that its payload is wrong, but whose header agrees

@@ -131,6 +131,34 @@ import Testing
         }
     }
 
+    @Test func `a replay does not read a lost gap anew for each of its rows`() throws {
+        let (harness, entries) = try withDamagedRows()
+        let batches = try path(harness.files, ".log")
+        for place in [5, 7] {
+            #expect(harness.files.flipBit(of: batches, at: (place * 100 + 80) * 8))
+        }
+        func replay(through last: LogIndex) throws -> (passed: [LogIndex], reads: Int) {
+            let before = harness.files.readCount
+            var passed: [LogIndex] = []
+            try harness.directory.scan(
+                1001,
+                from: entries[3].index,
+                to: last,
+                headersOnly: true,
+                passes: { row, damage in
+                    passed.append(row.index)
+                    return !damage.mayBeWhole && damage.last == entries[8].index
+                },
+                body: { _, _ in }
+            )
+            return (passed, harness.files.readCount - before)
+        }
+        let one = try replay(through: entries[3].index)
+        let all = try replay(through: entries[8].index)
+        #expect(all.passed == entries[3...8].map(\.index))
+        #expect(all.reads < 2 * one.reads)
+    }
+
     /// A byte among the records, and those of the header that say where the next batch is.
     @Test(arguments: [80, 0, 7, 9, 11, 14, 16, 24, 26, 40], [false, true])
     func `a damaged batch among lost rows is the only one that cannot be read`(
