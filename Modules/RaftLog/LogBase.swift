@@ -332,15 +332,18 @@ extension SegmentReader {
 
     /// Rows for work that passes over lost ones.
     ///
+    /// - Parameter isLast: whether the work ends at a row; those behind it are not checked.
     /// - Throws: if the disk refuses the batches of which damaged rows are made again.
     func checkedRows(
         from index: LogIndex,
         count: Int,
-        in span: GroupView.Span
+        in span: GroupView.Span,
+        isLast: (EntryRow) -> Bool = { _ in false }
     ) throws(RaftLogError) -> [EntryRow] {
         let found = try rows(from: index, count: count, in: span)
         // A row that was made for a batch whose header could not be read has no time.
-        let doubtful = found.first {
+        let end = found.firstIndex(where: isLast) ?? found.count
+        let doubtful = found[..<end].first {
             $0.flags.contains(.lost) || ($0.flags.contains(.damaged) && $0.maxTimestamp < 0)
         }
         guard let doubtful, isLostForEver(doubtful, in: span) else { return found }

@@ -53,6 +53,9 @@ extension SegmentReader {
         from offset: Offset,
         rowsMax: Int = 32 * Int(SegmentTimes.blockRows)
     ) throws(RaftLogError) -> TimeSearch {
+        func isWanted(_ row: EntryRow) -> Bool {
+            row.isBatch && row.maxTimestamp >= timestamp && row.nextOffset > offset
+        }
         var rowsLeft = rowsMax
         for (place, span) in view.spans.enumerated() where span.last >= span.first {
             // In a damaged group these offsets are unknown, and zero.
@@ -71,11 +74,10 @@ extension SegmentReader {
                     index = end
                     continue
                 }
-                let rows = try checkedRows(from: index, count: Int(end - index), in: span)
+                let count = Int(end - index)
+                let rows = try checkedRows(from: index, count: count, in: span, isLast: isWanted)
                 if index == start { note(rows, inBlock: Int(block), of: span) }
-                let found = rows.first { row in
-                    row.isBatch && row.maxTimestamp >= timestamp && row.nextOffset > offset
-                }
+                let found = rows.first(where: isWanted)
                 // A row that the disk refuses to read may be the one.
                 for row in rows.prefix(while: { $0.index != found?.index })
                 where row.flags.contains(.lost) && !isLostForEver(row, in: span) {

@@ -210,10 +210,15 @@ struct SegmentReader {
         while low < high {
             let middle = low + (high - low) / 2
             let row = try rows(from: middle, count: 1, in: span)
-            if isFinal, row[0].flags.contains(.lost), !staysLost(row[0], in: span) {
-                throw lost(row[0], in: span)
+            let isBefore = row[0].nextOffset <= offset
+            if isFinal, isBefore, row[0].flags.contains(.lost), !staysLost(row[0], in: span) {
+                // A lost row may really end later, but not behind its gap.
+                let error = lost(row[0], in: span)
+                guard case .entryDamaged(let gap) = error, gap.baseOffset < gap.nextOffset,
+                    gap.nextOffset <= offset
+                else { throw error }
             }
-            if row[0].nextOffset > offset { high = middle } else { low = middle + 1 }
+            if isBefore { low = middle + 1 } else { high = middle }
         }
         return low
     }

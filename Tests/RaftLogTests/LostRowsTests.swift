@@ -159,6 +159,20 @@ import Testing
         #expect(all.reads < 2 * one.reads)
     }
 
+    /// The rows of the offsets 4 to 15 cannot be made; the batch with time n has offset 2n.
+    @Test(arguments: [(0, 1), (2, 1), (16, 8), (16, 10)])
+    func `refused batches fail no search that cannot end in them`(first: Int, time: Int) throws {
+        let (harness, _) = try withDamagedRows()
+        harness.files.failRead(path: ".log", times: Int.max)
+        let done = Box<Result<(offset: Offset, timestamp: Int64)?, RaftLogError>>()
+        harness.directory.offset(at: Int64(time), from: Offset(Int64(first)), of: 1001) {
+            done.set($0)
+        }
+        harness.run()
+        let found = try #require(done.value).get()
+        #expect(found?.offset == Offset(Int64(2 * time)))
+    }
+
     /// A byte among the records, and those of the header that say where the next batch is.
     @Test(arguments: [80, 0, 7, 9, 11, 14, 16, 24, 26, 40], [false, true])
     func `a damaged batch among lost rows is the only one that cannot be read`(
