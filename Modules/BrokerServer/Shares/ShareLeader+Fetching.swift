@@ -2,7 +2,6 @@ import ActivityLog
 import Metadata
 import Model
 import NIOCore
-import RaftHost
 import RaftLog
 import RecordBatch
 
@@ -239,7 +238,8 @@ extension ShareLeader {
     ///
     /// Its settings say where, unless this partition was added to a topic that it had already.
     /// Producers may hear of such a partition before the group does (KAFKA-20742).
-    /// After the loss of the saved state, the group may have had records waiting: none is skipped.
+    /// If the partition has ever lost entries or its state, the group's place may have been there:
+    /// then nothing is skipped.
     private func begin(
         _ group: String,
         _ rules: ShareRules,
@@ -247,7 +247,8 @@ extension ShareLeader {
         completion: @escaping (ShareFind?) -> Void
     ) {
         let end = firstEnds.removeValue(forKey: group) ?? logEnd(rules)
-        guard partition.replica?.hasLostState != true else {
+        // Only this sign of a loss is saved in each state, and so outlasts restarts and moves.
+        guard partition.producers.lostIndex == 0 else {
             return begin(group, at: .earliest, logEnd: end, completion: completion)
         }
         let maySkip = rules.reset != .earliest && partition.logStartOffset.rawValue < end

@@ -2,11 +2,11 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
+import RaftHost
 import RaftLog
 import Testing
 
 @testable import BrokerServer
-@testable import RaftHost
 
 /// Tells of commits only when it is allowed to.
 private final class SlowLog: ShareLog {
@@ -463,8 +463,14 @@ extension ShareServingTests {
         let (broker, client) = try await start(group: ["share.auto.offset.reset": "latest"])
         try await produce(client, testBatch(["a"]))
         try await broker.reference.run { broker in
-            guard let replica = broker.shard.table.partition("t", 0)?.replica else { return }
-            replica.repairs.hasLostState = true
+            guard let known = broker.shard.table.partition("t", 0) else { return }
+            let blank = broker.shard.makePartition(known.identity)
+            #expect(blank.restore(known.blankState(after: 1, at: 0, from: 0) ?? [], index: 1))
+            // A later start, or another copy, has only a state that was saved since.
+            let later = broker.shard.makePartition(known.identity)
+            let saved = blank.captureState()
+            #expect(later.restore(saved(), index: 1))
+            known.producers.lose(index: later.producers.lostIndex)
         }
         #expect(try await ShareMember("1", broker).fetch() == ["ax1"])
         try await broker.stop()
