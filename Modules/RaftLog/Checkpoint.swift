@@ -188,7 +188,7 @@ struct Checkpoint: Equatable, Sendable {
 func reading<Value>(_ body: () throws(DiskError) -> Value) throws(RaftLogError) -> Value {
     do throws(DiskError) { return try body() } catch {
         guard error.operation == .open, error.isMissing else { throw .disk(error) }
-        throw .damaged(path: error.path, reason: "the file is missing")
+        throw .damaged(path: error.path, reason: DamagedEntry.missingFile)
     }
 }
 

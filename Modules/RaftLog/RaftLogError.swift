@@ -22,6 +22,12 @@ public struct DamagedEntry: Equatable, Sendable {
     /// Whether the log cannot begin right behind it, since the running hash there is lost, too.
     public let goesOnlyWithSegment: Bool
 
+    /// The reason if there is no file.
+    static let missingFile = "the file is missing"
+
+    /// Whether its file is not there; a person may put it back.
+    public var isOfMissingFile: Bool { reason == Self.missingFile }
+
     init(
         _ row: EntryRow,
         from first: LogIndex? = nil,

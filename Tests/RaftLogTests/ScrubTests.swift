@@ -323,7 +323,8 @@ import Testing
         let harness = try started()
         try harness.files.remove(try path(".log", harness))
         let damaged = try scrub(harness).findings.map { finding -> LogIndex? in
-            if case .damage(.entryDamaged(let entry)) = finding { entry.index } else { nil }
+            guard case .damage(.entryDamaged(let entry)) = finding else { return nil }
+            return entry.isOfMissingFile ? entry.index : nil
         }
         #expect(damaged == (2...10).map { LogIndex($0) })
     }

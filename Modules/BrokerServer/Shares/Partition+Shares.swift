@@ -101,13 +101,14 @@ extension Partition {
     /// Reads the batch that holds an offset, and gives its last offset if nobody can repair it.
     ///
     /// Damage to several entries or to a base gives nil: it may hide batches that are whole.
+    /// So does a missing file, which may be put back.
     func findDamagedBatch(holding offset: Int64, completion: @escaping (Int64?) -> Void) {
         guard let replica else { return completion(nil) }
         replica.readBatches(from: Offset(offset), below: highWatermark, bytesMax: 1) {
             $0.readableBytes
         } completion: { result in
             guard case .failure(.entryDamaged(let entry)) = result, replica.isOnlyCopy,
-                !entry.mayBeWhole, entry.index == entry.last,
+                !entry.mayBeWhole, !entry.isOfMissingFile, entry.index == entry.last,
                 entry.baseOffset.rawValue <= offset, offset < entry.nextOffset.rawValue
             else { return completion(nil) }
             completion(entry.nextOffset.rawValue - 1)
