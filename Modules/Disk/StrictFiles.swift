@@ -123,7 +123,8 @@ extension DiskError {
     fileprivate var keepsFromReading: Bool {
         switch operation {
         case .read, .size: true
-        case .open: code == EIO || isForbidden
+        // These say that there is no file under the name.
+        case .open: ![ENOENT, ENOTDIR, EISDIR, ELOOP].contains(code)
         default: false
         }
     }

@@ -100,6 +100,16 @@ import Testing
         #expect(throws: DiskError(call, path, code)) { try strict.finish() }
     }
 
+    @Test(arguments: [EIO, EACCES, ESTALE, EBADMSG])
+    func `no failure to open a file for reading can be passed over`(code: Int32) throws {
+        let files = Harness.newFiles()
+        let (path, strict) = ("\(Harness.root)/a", StrictFiles(files))
+        _ = try strict.open(path, .create)
+        for _ in 1...2 { files.fail(.open, code: code) }
+        _ = try? strict.open(path, .read)
+        #expect(throws: DiskError(.open, path, code)) { try strict.finish() }
+    }
+
     @Test func `other work of the reader's thread does not count as a read`() throws {
         let harness = try Harness(crashed())
         let directory = harness.directory
