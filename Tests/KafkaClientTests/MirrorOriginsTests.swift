@@ -1,6 +1,7 @@
 import KafkaClient
 import KafkaProtocol
 import Model
+import NIOCore
 import Testing
 import ToolSupport
 
@@ -113,6 +114,29 @@ import ToolSupport
         for cluster in [one, two] {
             await cluster.client.close()
             await cluster.broker.stop()
+        }
+    }
+
+    @Test func `a topic that may be the original waits until the notes can be read`() async throws {
+        try await afterMirror { there, here in
+            await there.giveTopicAnotherID()
+            await here.broker.with { state in
+                state.mischief = { api, _ in api == .listOffsets ? .drop : .none }
+            }
+            var options = ClientOptions()
+            options.deadline = .zero
+            let impatient = ClusterClient(bootstrap: [here.broker.address], options: options)
+            let (source, all) = (here.client, TopicChoice([], except: [PositionTopic.name]))
+            var topics = MirroredTopics(from: source, to: there.client, all, replicationFactor: nil)
+            topics.settingsSource = impatient
+            let first = try await topics.look()
+            await impatient.close()
+            #expect(first.partitions.isEmpty)
+            #expect(topics.lacking == ["orders"])
+            await here.broker.with { $0.mischief = { _, _ in .none } }
+            topics.settingsSource = source
+            let second = try await topics.look()
+            #expect(!second.partitions.isEmpty)
         }
     }
 

@@ -156,7 +156,9 @@ struct MirroredTopics {
         let new = pairs.filter { !origins.contains(copy: $0.here, of: $0.there) }
         await mirrorsBack.read(about: new, in: settingsSource, own: origins)
         for pair in pairs {
-            if let why = mirrorsBack.refusal(of: pair, own: origins) { postpone(pair.name, why) }
+            let doubt = mirrorsBack.doubt(about: pair, own: origins)
+            let why = mirrorsBack.refusal(of: pair, own: origins) ?? doubt
+            if let why { postpone(pair.name, why) }
         }
     }
 

@@ -17,6 +17,8 @@ struct MirrorsBack {
     var clusterID: String?
     /// Where the topics there come from that are copies of topics here.
     private var originsThere = Origins()
+    /// Whether the last reading of the notes there has failed in a way that may pass.
+    private var lacksNotes = false
 
     /// Reads the notes there, unless they can say nothing new about these topics.
     mutating func read(about pairs: [Pair], in source: ClusterClient, own: Origins) async {
@@ -24,11 +26,26 @@ struct MirrorsBack {
             $0.here != .zero && !own.hasWritten(to: $0.here, from: $0.there)
                 && !originsThere.contains(copy: $0.there, of: $0.here)
         }
-        // A mirror needs no right to read them.
-        guard isNeeded, let clusterID,
-            let notes = try? await PositionTopic.positions(in: source, from: clusterID)
-        else { return }
-        originsThere = Origins(Array(notes.values))
+        lacksNotes = false
+        guard isNeeded, let clusterID else { return }
+        do {
+            let notes = try await PositionTopic.positions(in: source, from: clusterID)
+            originsThere = Origins(Array(notes.values))
+        } catch {
+            // A mirror needs no right to read them.
+            lacksNotes = (error as? KafkaClientError)?.isPassing == true
+        }
+    }
+
+    /// Why a topic that exists here, and is no copy yet, has to wait; nil if it need not.
+    func doubt(about pair: Pair, own: Origins) -> String? {
+        guard lacksNotes, pair.here != .zero, !own.contains(copy: pair.here, of: pair.there) else {
+            return nil
+        }
+        return """
+            it may have been mirrored from here: '\(PositionTopic.name)' cannot be read there. If \
+            that lasts, save the topic here with martlet backup, and delete it here
+            """
     }
 
     /// Why a topic must not be copied; nil if it may.
