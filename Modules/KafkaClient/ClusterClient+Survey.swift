@@ -147,12 +147,8 @@ extension ClusterClient {
                 group.addTask {
                     guard let cluster = try? await self.describe(topics, by: broker.address)
                     else { return nil }
-                    // An older release answers as well, and says nothing of itself.
-                    return BrokerView(
-                        broker: broker.id,
-                        cluster: cluster,
-                        condition: try? await self.condition(of: broker.address)
-                    )
+                    let condition = await self.conditionOrSilence(of: broker.address)
+                    return BrokerView(broker: broker.id, cluster: cluster, condition: condition)
                 }
             }
             var views: [BrokerView] = []
@@ -173,6 +169,27 @@ extension ClusterClient {
         var cluster = ClusterDescription(response)
         cluster.topics.removeAll(where: \.isUnknown)
         return cluster
+    }
+
+    /// What a broker says of itself; nil if its release cannot tell.
+    ///
+    /// One whose answer does not come is not known to be well, so that is a trouble.
+    private func conditionOrSilence(of address: Address) async -> BrokerCondition? {
+        do throws(KafkaClientError) {
+            return try await condition(of: address)
+        } catch {
+            guard error.isUnreachable else { return nil }
+            var unknown = BrokerCondition()
+            unknown.isSilent = true
+            unknown.troubles = [
+                DaemonTrouble(
+                    what: "it has not said how it is (\(error))",
+                    advice: "Ask again. If it stays so, look at its load, its journal and the "
+                        + "network."
+                )
+            ]
+            return unknown
+        }
     }
 
     /// What the broker at an address says beside what Kafka's brokers say.
@@ -301,7 +318,7 @@ extension ClusterDescription {
         }
         // A broker that hears no controllers goes on naming those that have died since.
         let heard = views.filter { $0.condition?.lacksControllers == false }
-            .flatMap(\.cluster.brokers)
+            .filter { $0.condition?.isSilent == false }.flatMap(\.cluster.brokers)
         unreachedBrokers = Set(heard.map(\.id)).subtracting(answering).sorted()
 
         var known: [String: [(broker: Int32, topic: TopicDescription)]] = [:]

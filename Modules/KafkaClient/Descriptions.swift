@@ -31,6 +31,8 @@ public struct BrokerCondition: Equatable, Sendable {
     public var waitingDeadLetters: [WaitingDeadLetters] = []
     /// What else hurts its clients.
     public var troubles: [DaemonTrouble] = []
+    /// Whether its answer has not come, so that nothing else here is known.
+    public var isSilent = false
     /// Whether it has no controller leader that answers it.
     public var lacksControllers = false
     /// Whether a write to one of its disks hangs.

@@ -189,6 +189,20 @@ import Testing
         await broker.stop()
     }
 
+    @Test(arguments: [false, true])
+    func `a broker that does not say how it is has a trouble`(isOld: Bool) async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with { state in
+            state.range = { isOld && $0 == .describeCluster ? nil : KafkaVersions.advertised($0) }
+            state.mischief = { api, _ in api == .describeCluster ? .drop : .none }
+        }
+        let condition = try await client.survey().brokers.first?.condition
+        let isTroubled = condition?.isSilent == true && condition?.troubles.count == 1
+        #expect(isTroubled != isOld)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `another broker is asked while the one for administration is gone`() async throws {
         let (broker, client) = try await Self.setUp(deadline: .zero)
         await broker.with { $0.clusterBrokers = [0: Address(host: "127.0.0.1", port: 1)] }

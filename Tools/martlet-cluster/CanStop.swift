@@ -95,6 +95,7 @@ struct CanStop: ToolCommand {
             risks.removeFirst()
         }
         guard !risks.isEmpty else {
+            try judgeSilence(description)
             try await judgeCertificates(description, client)
             let strict = try await judgeAcksAll(description, disks, client)
             let thin = description.thinPartitions(ofBroker: id)
@@ -200,6 +201,12 @@ struct CanStop: ToolCommand {
             "partitions may find no leader without broker \(id) "
                 + "(peer certificate expired: \(Words.list(cutOff)); see martlet cluster doctor)"
         )
+    }
+
+    /// Refuses while another broker may have a full disk, damaged copies or writes that hang.
+    private func judgeSilence(_ description: ClusterDescription) throws {
+        let silent = description.brokers.first { $0.id != id && $0.condition?.isSilent == true }
+        if let silent { throw no("broker \(silent.id) has not said how it is") }
     }
 
     /// Refuses to let a daemon stop that would stay down; only the words of a trouble tell that.
