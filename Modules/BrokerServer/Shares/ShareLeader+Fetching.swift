@@ -249,6 +249,7 @@ extension ShareLeader {
         let end = firstEnds.removeValue(forKey: group) ?? logEnd(rules)
         // Only this sign of a loss is saved in each state, and so outlasts restarts and moves.
         guard partition.producers.lostIndex == 0 else {
+            if rules.reset != .earliest { service.tellOfEarlyBeginning(of: group, in: partition) }
             return begin(group, at: .earliest, logEnd: end, completion: completion)
         }
         let maySkip = rules.reset != .earliest && partition.logStartOffset.rawValue < end

@@ -66,7 +66,7 @@ final class ShareService {
     /// New records are offered at once; mostly it is the end of a pause that waits for a tick.
     static let offeredPerTick = 5_000
 
-    private enum Line { case tooManyGroups, freedPlaces, deadLetters }
+    private enum Line { case tooManyGroups, freedPlaces, deadLetters, earlyBeginning }
 
     init(_ shard: Shard) {
         (self.shard, eventLoop, logger) = (shard, shard.eventLoop, shard.logger)
@@ -162,6 +162,11 @@ extension ShareService {
         BrokerLogLines.shareGroupsForgotten(groups, areUnknown, partition, unlogged, logger)
     }
 
+    func tellOfEarlyBeginning(of group: String, in partition: Partition) {
+        guard let unlogged = lines.take(.earlyBeginning) else { return }
+        BrokerLogLines.shareGroupBeginsEarly(group, partition, unlogged, logger)
+    }
+
     func tellOfDeadLetters(of group: String, in partition: Partition, _ reason: String) {
         count([.deadLetterFailed: 1])
         let now = now.uptime
@@ -187,6 +192,25 @@ extension BrokerLogLines {
             Share group \(group.debugDescription) gets nothing of \
             \(partition.topic)-\(partition.id): \(ShareLeader.tooManyGroups). Among them are \
             \(names.map(\.debugDescription).joined(separator: ", "))\(more(unlogged))
+            """,
+            metadata: [
+                "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",
+            ]
+        )
+    }
+
+    fileprivate static func shareGroupBeginsEarly(
+        _ group: String,
+        _ partition: Partition,
+        _ unlogged: Int,
+        _ logger: Logger
+    ) {
+        logger.warning(
+            """
+            Share group \(group.debugDescription) begins at the first record of \
+            \(partition.topic)-\(partition.id), whatever its share.auto.offset.reset says: the \
+            partition has once lost data, perhaps with the group's place. martlet group reset \
+            moves the group\(more(unlogged))
             """,
             metadata: [
                 "MARTLET_TOPIC": "\(partition.topic)", "MARTLET_PARTITION": "\(partition.id)",
