@@ -76,6 +76,26 @@ extension ClusterClient {
         return cluster
     }
 
+    /// For each topic that any broker knows, the most partitions that one of them counts.
+    ///
+    /// A broker that hears no controllers lacks new topics, and still has deleted ones. Brokers
+    /// that do not answer are left out.
+    public func partitionCountsOfAllBrokers() async throws(KafkaClientError) -> [String: Int] {
+        let brokers = try await describe(topics: []).brokers
+        return await withTaskGroup(of: [TopicDescription].self) { group in
+            for broker in brokers {
+                group.addTask { (try? await self.describe(nil, by: broker.address))?.topics ?? [] }
+            }
+            var counts: [String: Int] = [:]
+            for await topics in group {
+                for topic in topics where !topic.isInternal {
+                    counts[topic.name] = max(counts[topic.name] ?? 0, topic.partitions.count)
+                }
+            }
+            return counts
+        }
+    }
+
     /// For each broker, the partitions whose leader it does not name to its clients.
     ///
     /// News of an election take a moment. So if there are any, a second look has to find the same.

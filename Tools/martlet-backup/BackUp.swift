@@ -65,9 +65,12 @@ struct BackUp: ToolCommand {
             }
             try await cluster.withClient("martlet-backup") { client in
                 let run = try BackupRun(client, folder)
+                let counts = try await client.partitionCountsOfAllBrokers()
+                let missed: Set<String>
                 do {
                     defer { run.tellOfDividedTransactions() }
                     try await run.prepare(topics)
+                    missed = run.missedTopics(among: counts)
                     await run.tellOfNotCopied()
                     await run.tellOfMissedTombstones()
                     try await run.copyRecords()
@@ -80,6 +83,7 @@ struct BackUp: ToolCommand {
                 }
                 run.showResult()
                 try run.requireNoneDeletedWithGaps()
+                try await run.requireNoneMissed(missed)
             }
         } catch let error as BackupError {
             throw ToolFailure(

@@ -1,4 +1,5 @@
 import ClusterHarness
+import Glibc
 import Testing
 
 extension ClusterTests {
@@ -17,6 +18,34 @@ extension ClusterTests {
                 try await cluster.succeed("backup", "'*' --to files")
                 try await cluster.succeed("restore", "files --as copy")
                 #expect(try await cluster.succeed("consume", "copy -e") == "x\n")
+            }
+        }
+
+        @Test func `a topic that one broker lacks is not missed in silence`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 2
+            try await TestCluster.run("backup-stale", shape) { cluster in
+                let (stale, controller) = (cluster.broker(2), cluster.controllers[0])
+                try await cluster.succeed("topic", "create old --replication-factor 2")
+                try await eventually("both have it") {
+                    try await cluster.partitionsInSync("old").first?.isrs.count == 2
+                }
+                _ = try await stale.stop()
+                try await cluster.succeed("topic", "create new --replication-factor 1")
+                controller.send(SIGKILL)
+                _ = try await controller.untilEnded(within: .seconds(20))
+                try stale.start()
+                try await stale.waitUntilReady()
+                let address = String(cluster.bootstrap.split(separator: ",")[1])
+                let run = try await runCommand(
+                    Places.product("martlet-backup"),
+                    ["*", "--to", "files", "--bootstrap", address],
+                    in: cluster.directory
+                )
+                // The client may have asked the other broker.
+                let isCopied = run.isSuccess && run.output.contains("2 topics")
+                let isNamed = !run.isSuccess && run.errors.contains("disagree on 'new'")
+                #expect(isCopied || isNamed, "\(run.report)")
             }
         }
 
