@@ -219,6 +219,7 @@ extension ClusterClient {
     /// Asks which settings a topic would have if it were created without any: values by name.
     ///
     /// - Returns: nothing if it could not be created, or the user may not read its settings.
+    /// - Throws: also if the controllers did not answer in time.
     public func configs(
         ofNewTopic name: String
     ) async throws(KafkaClientError) -> [String: String] {
@@ -231,6 +232,11 @@ extension ClusterClient {
             request,
             changes: false
         ) { $0.topics.map(\.errorCode) }
+        if let answer = response.topics.first,
+            answer.errorCode == KafkaError.requestTimedOut.rawValue
+        {
+            throw .refused(.requestTimedOut, message: answer.errorMessage)
+        }
         var values: [String: String] = [:]
         for config in response.topics.first?.configs ?? [] { values[config.name] = config.value }
         return values

@@ -1,5 +1,6 @@
 import Backup
 import KafkaProtocol
+import Model
 import Testing
 import ToolSupport
 
@@ -254,6 +255,31 @@ import ToolSupport
             try await run.perform(replicationFactor: nil)
         }
         #expect(failure?.message.hasSuffix("were not confirmed") == true)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a restore does not begin without the settings of its cluster`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { api, number in
+                api == .createTopics && number == 1 ? .refuse(.requestTimedOut) : .none
+            }
+        }
+        let topic = BackupManifest.Topic(
+            name: "old",
+            id: "",
+            replicationFactor: 1,
+            settings: [:],
+            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+        )
+        let folder = BackupFolder("unused")
+        let run = TopicRestore(topic, commits: [], as: "old", from: folder, to: client)
+        await #expect(throws: KafkaClientError.self) {
+            try await run.perform(replicationFactor: nil)
+        }
+        let isCreated = await broker.with { $0.topics["old"] != nil }
+        #expect(!isCreated)
         await client.close()
         await broker.stop()
     }

@@ -57,9 +57,9 @@ final class TopicRestore: Sendable {
 
     /// Creates the topic and writes everything.
     func perform(replicationFactor: Int16?) async throws {
-        let settings = await allSettings()
+        let (settings, areHidden) = try await allSettings()
         var lifted = try liftedSettings(settings)
-        let assumed = await areSettingsHidden() ? Self.worstCase : [:]
+        let assumed = areHidden ? Self.worstCase : [:]
         let losesKeys = topic.mayLoseKeys(settings: assumed.merging(settings) { $1 })
         if losesKeys { lifted.removeAll { $0.name == Self.noSizeLimit.name } }
         let forGood: [Setting] = losesKeys ? [Self.noSizeLimit] : []
@@ -103,18 +103,28 @@ final class TopicRestore: Sendable {
     /// The settings of the backup, and those of the cluster where the backup has none.
     ///
     /// They are asked for before the topic exists: what is lifted would hide those of the cluster.
-    private func allSettings() async -> [String: String] {
-        // A user without the right to read settings may restore all the same.
-        let ofCluster = (try? await client.configs(ofNewTopic: name)) ?? [:]
-        return ofCluster.merging(topic.settings) { $1 }
+    private func allSettings() async throws -> (settings: [String: String], areHidden: Bool) {
+        do {
+            // A user without the right to read settings gets none, and may restore all the same.
+            let ofCluster = try await client.configs(ofNewTopic: name)
+            let areHidden = try await areSettingsHidden()
+            return (ofCluster.merging(topic.settings) { $1 }, areHidden)
+        } catch {
+            Terminal.say(
+                "martlet restore: topic '\(name)' is not begun: the cluster has not told which "
+                    + "settings it would get"
+            )
+            throw error
+        }
     }
 
     /// Whether the user may not read the settings; brokers say so before the topic exists, too.
-    private func areSettingsHidden() async -> Bool {
+    private func areSettingsHidden() async throws(KafkaClientError) -> Bool {
         do throws(KafkaClientError) {
             _ = try await client.ownConfigs(ofTopics: [name])
         } catch {
             if case .refused(.topicAuthorizationFailed, _) = error { return true }
+            if error.isUnreachable { throw error }
         }
         return false
     }
