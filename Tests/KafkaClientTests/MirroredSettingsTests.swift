@@ -1,6 +1,7 @@
 import Backup
 import KafkaProtocol
 import Model
+import NIOCore
 import Testing
 import ToolSupport
 
@@ -280,6 +281,18 @@ import ToolSupport
         }
         let isCreated = await broker.with { $0.topics["old"] != nil }
         #expect(!isCreated)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `times do not count as kept if the cluster is silent`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(200))
+        await broker.with { state in
+            state.mischief = { api, _ in api == .describeConfigs ? .drop : .none }
+        }
+        await #expect(throws: KafkaClientError.self) {
+            _ = try await client.keepTimes(in: "orders")
+        }
         await client.close()
         await broker.stop()
     }

@@ -43,13 +43,20 @@ extension ClusterClient {
     /// A topic takes such settings from its cluster, whatever the original has.
     ///
     /// - Parameter own: what is configured for the topic itself; that stays.
-    /// - Returns: what was set; nothing if the topic's settings cannot be read.
+    /// - Returns: what was set; nothing if the cluster refuses to tell the topic's settings.
+    /// - Throws: also if it does not answer.
     public func keepTimes(
         in topic: String,
         own: [String: String] = [:]
     ) async throws(KafkaClientError) -> [(name: String, value: String)] {
+        var present: [ConfigDescription] = []
+        do throws(KafkaClientError) {
+            present = try await configs(ofTopic: topic)
+        } catch {
+            if error.isUnreachable { throw error }
+        }
         var changes: [(name: String, value: String)] = []
-        for config in (try? await configs(ofTopic: topic)) ?? []
+        for config in present
         where config.name.hasPrefix("message.timestamp.") && own[config.name] == nil {
             let harmless = config.name == "message.timestamp.type" ? "CreateTime" : "\(Int64.max)"
             if config.value != harmless { changes.append((config.name, harmless)) }
