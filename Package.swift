@@ -370,7 +370,7 @@ let testTargets: [Target] = [
     tests("InterBroker", ["Certificates", "LogCapture"]),
     tests(
         "KafkaClient",
-        ["Certificates", "DeadLettersVerb", "MirrorVerb", "RestoreVerb", nioEmbedded]
+        ["Certificates", "DeadLettersVerb", "MirrorVerb", "RestoreVerb", "TopicVerb", nioEmbedded]
     ),
     tests("Activator", ["LogCapture"]),
     tests("RaftHost", counting + ["RecordBatch", "LogCapture", nioEmbedded]),

@@ -58,10 +58,10 @@ extension Recover {
     /// false if one of them stays there.
     ///
     /// A group that new records have reached cannot be told from one that has read them.
-    func finishEarlierRun(_ client: ClusterClient) async -> Bool {
-        let survey = try? await client.survey(topics: Set(places.map(\.topic)).sorted())
+    func finishEarlierRun(_ client: ClusterClient) async throws -> Bool {
+        let survey = try await client.survey(topics: Set(places.map(\.topic)).sorted())
         var recovered: Set<PartitionName> = []
-        for topic in survey?.topics ?? [] where !topic.isInternal {
+        for topic in survey.topics where !topic.isInternal {
             let numbers = places.filter { $0.topic == topic.name }.map(\.partition)
             for partition in topic.partitions where partition.leader >= 0 {
                 guard numbers.contains(nil) || numbers.contains(partition.id),

@@ -56,7 +56,7 @@ struct Recover: ToolCommand {
     func perform() async throws {
         try await cluster.withClient("martlet-topic") { client in
             let partitions = try await wanted(client)
-            let isFinished = if empty { true } else { await finishEarlierRun(client) }
+            let isFinished = if empty { true } else { try await finishEarlierRun(client) }
             guard !partitions.isEmpty else {
                 guard isFinished else { throw Self.groupsLeft }
                 return print("every partition has a leader")
