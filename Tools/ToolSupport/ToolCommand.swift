@@ -82,12 +82,23 @@ extension ToolCommand {
     private func performAndExplain() async throws {
         do {
             try await perform()
-            try Terminal.finishPrinting()
+            try Self.finishPrintingAfterWork()
         } catch let failure as ToolFailure {
             throw Self.explain(failure)
         } catch let error as KafkaClientError {
             let status: ToolStatus = error.isUnreachable ? .unreachable : .refused
             throw Self.explain(ToolFailure(status, error.description, advice: error.advice))
+        }
+    }
+
+    /// The status alone would let people think that nothing was changed.
+    private static func finishPrintingAfterWork() throws(ToolFailure) {
+        do throws(ToolFailure) {
+            try Terminal.finishPrinting()
+        } catch {
+            let done = "The command itself was carried out: only its output has failed."
+            let advice = error.advice.map { "\($0) \(done)" } ?? done
+            throw ToolFailure(error.status, error.message, advice: advice)
         }
     }
 

@@ -92,6 +92,10 @@ extension ClusterTests {
                 let full = try await cluster.attempt("topic", "\(arguments) > /dev/full")
                 #expect(!full.isSuccess && full.errors.contains("No space"), "\(full.report)")
             }
+            try await cluster.succeed("topic", "create cut --partitions 1")
+            try await cluster.succeed("produce", "cut", input: "a\n")
+            let trim = try await cluster.attempt("topic", "trim cut --before end --yes > /dev/full")
+            #expect(!trim.isSuccess && trim.errors.contains("was carried out"), "\(trim.report)")
             let closed = try await cluster.attempt("topic", "list >&-")
             #expect(closed.errors.contains("cannot write"), "\(closed.report)")
             #expect(!closed.isSuccess, "\(closed.report)")
