@@ -97,6 +97,7 @@ public enum DaemonMain {
         defer { pipeline.close() }
         let logger = Logger(label: "martlet.\(name)")
         for risk in settings.risks { LogLines.settingsWarning(risk.text, logger) }
+        for text in settings.templateRemains { LogLines.settingsWarning(text, logger) }
         return await serve(
             DaemonStart(
                 name: name,
@@ -110,8 +111,8 @@ public enum DaemonMain {
     /// Says whether the daemon would accept a file, and what is wrong with it if not.
     ///
     /// It is stricter than a start, which goes on with a ``NetworkRisk``, with another daemon's
-    /// certificate, without `console.ca`, and without the entries of `console.networks` that are
-    /// no networks.
+    /// certificate, with what a template has left, without `console.ca`, and without the entries of
+    /// `console.networks` that are no networks.
     private static func checkConfig<RoleSettings: DaemonSettings>(
         _: RoleSettings.Type,
         _ path: String
@@ -123,7 +124,11 @@ public enum DaemonMain {
                 let line = risk.refusal ?? "warning: \(risk.text)"
                 StandardErrorSink.writePlain("\(path): \(line)\n")
             }
-            guard settings.risks.allSatisfy({ $0.refusal == nil }) else { return .config }
+            let remains = settings.templateRemains
+            for text in remains { StandardErrorSink.writePlain("\(path): \(text)\n") }
+            guard remains.isEmpty, settings.risks.allSatisfy({ $0.refusal == nil }) else {
+                return .config
+            }
             print("\(path): \(settings.introduction)")
             return .success
         } catch {

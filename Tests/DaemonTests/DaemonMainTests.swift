@@ -66,6 +66,23 @@ import Testing
         #expect(await status("--config", path, "--check-config") == .success)
     }
 
+    @Test(
+        arguments: [
+            "rack: ${RACK}", "rack: \"{{ rack }}\"", "data_directory: /srv/${DISK}/martlet",
+            "data_directories: [/srv/a, \"/srv/{{ disk }}\"]",
+        ]
+    )
+    func `the check refuses what a template has left`(line: String) async throws {
+        let least = "broker_id: 1\ncontrollers: [\"1@127.0.0.1:9190\"]\n"
+        let path = FileManager.default.temporaryDirectory.path + "/\(UUID()).yaml"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try (least + line + "\n").write(toFile: path, atomically: false, encoding: .utf8)
+        #expect(await status("--config", path, "--check-config") == .config)
+        #expect(try BrokerSettings.load(path: path).templateRemains.count == 1, "a start warns")
+        try (least + "rack: a$b{c}\n").write(toFile: path, atomically: false, encoding: .utf8)
+        #expect(await status("--config", path, "--check-config") == .success)
+    }
+
     @Test func `a daemon does not start with settings that it cannot read`() async {
         #expect(await status("--config", "/none.yaml") == .config)
     }
