@@ -46,7 +46,9 @@ public final class ActivatorDaemon: Sendable {
         case .refuse(let text):
             StandardErrorSink.writePlain(text + "\n")
             return .usage
-        case .checkConfig, .run: break
+        case .checkConfig: break
+        // Until the runner takes the signal, a wish to reload would end the process.
+        case .run: signal(SIGHUP, SIG_IGN)
         }
         let settings: ActivatorSettings
         do throws(SettingsError) {
