@@ -59,6 +59,19 @@ struct Config: ToolCommand {
         }
     }
 
+    /// Says what goes at once when logs begin to be compacted.
+    private func warnOfCompaction() {
+        let policy = config.last { $0.name == "log.cleanup.policy" }?.value ?? ""
+        guard policy.contains("compact") else { return }
+        Terminal.say(
+            """
+            martlet cluster: warning: log.cleanup.policy=compact keeps only the latest record of \
+            each key, and no record without a key, in every topic without a cleanup.policy of its \
+            own
+            """
+        )
+    }
+
     func perform() async throws {
         try await cluster.withClient("martlet-cluster") { client in
             guard config.isEmpty, reset.isEmpty else {
@@ -67,6 +80,7 @@ struct Config: ToolCommand {
                     reset: reset,
                     validateOnly: dryRun
                 )
+                warnOfCompaction()
                 return output.confirm(
                     "the settings of all brokers \(dryRun ? "could be" : "are") changed"
                 )

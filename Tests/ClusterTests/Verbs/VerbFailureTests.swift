@@ -223,6 +223,8 @@ extension ClusterTests {
                 try await eventually("the broker knows them") {
                     try await cluster.succeed("topic", "describe plain").contains("compact,delete")
                 }
+                let tried = try await cluster.attempt("cluster", "config \(words) --dry-run")
+                #expect(tried.errors.contains("only the latest record"), "\(tried.report)")
                 for (name, own) in ["a": [:], "b": ["cleanup.policy": "compact,delete"]] {
                     let folder = "\(cluster.directory)/\(name)"
                     try Self.makeBackup(folder, settings: own)
