@@ -152,6 +152,10 @@ extension Overview {
             func count(_ measure: Measure) -> Int64? {
                 levels[measure].flatMap { Int64(exactly: $0.rounded()) }
             }
+            // A disk without a limit has 8 EiB, which is one byte too many for the number.
+            func room(_ measure: Measure) -> Int64? {
+                levels[measure] == Double(Int64.max) ? Int64.max : count(measure)
+            }
             let own = Rates(
                 recordsIn: levels[.recordsIn] ?? 0,
                 bytesIn: levels[.bytesIn] ?? 0,
@@ -162,8 +166,8 @@ extension Overview {
             brokers[place].rates = own
             brokers[place].connections = count(.connections)
             brokers[place].logBytes = count(.logBytes)
-            brokers[place].diskFreeBytes = count(.diskFree)
-            brokers[place].diskTotalBytes = count(.diskTotal)
+            brokers[place].diskFreeBytes = room(.diskFree)
+            brokers[place].diskTotalBytes = room(.diskTotal)
             guard let median = levels[.latencyMedian], let p99 = levels[.latencyP99] else {
                 continue
             }
