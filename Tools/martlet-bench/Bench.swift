@@ -16,7 +16,9 @@ struct Bench: ToolCommand {
             Sends records for --duration seconds, keeping --in-flight batches unanswered, and then \
             reads them back. A batch size of 1 sends every record alone. --suite runs three \
             loads, which can be compared between releases: single records, full batches, and one \
-            record at a time. If records fail, it prints what it has measured and ends with 1.
+            record at a time. If records fail, it prints what it has measured and ends with 1. \
+            While the quota controller_mutation_rate is used up, it waits as long as --timeout \
+            says to create or delete its topic.
 
             With --acks none or leader, reading begins when all records can be read. If some are \
             still missing after --timeout, it warns. If all are, it ends with 1, also with --mode \
@@ -123,10 +125,10 @@ struct Bench: ToolCommand {
                 results = try await measure(title, options, in: names, client)
             }
         } catch {
-            if clean, isNew { _ = try? await client.delete(topics: [topic]) }
+            if clean, isNew { _ = try? await deleteTopic(client) }
             throw error
         }
-        if clean, isNew, let error = try await client.delete(topics: [topic]).first?.error {
+        if clean, isNew, let error = try await deleteTopic(client) {
             Terminal.say("martlet bench: cannot delete '\(topic)': \(error)")
         }
         return results
@@ -189,6 +191,22 @@ struct Bench: ToolCommand {
         }
     }
 
+    /// Repeats a change of the topic while a quota refuses it; gives the last refusal, if any.
+    private func withinQuota(
+        _ client: ClusterClient,
+        _ change: () async throws -> [TopicOutcome]
+    ) async throws -> KafkaClientError? {
+        var wait = QuotaWait(of: client, tool: "martlet bench")
+        while true {
+            let refusal = try await change().first?.error
+            guard await wait.pause(after: refusal) else { return refusal }
+        }
+    }
+
+    private func deleteTopic(_ client: ClusterClient) async throws -> KafkaClientError? {
+        try await withinQuota(client) { try await client.delete(topics: [topic]) }
+    }
+
     /// The topic's partitions, and whether it was made just now.
     private func findTopic(_ client: ClusterClient) async throws -> ([PartitionName], Bool) {
         var isNew = false
@@ -198,8 +216,8 @@ struct Bench: ToolCommand {
                 partitions: partitions,
                 replicationFactor: replicationFactor ?? -1
             )
-            let outcome = try await client.create(topics: [new]).first
-            switch outcome?.error {
+            let refusal = try await withinQuota(client) { try await client.create(topics: [new]) }
+            switch refusal {
             case nil: isNew = true
             case .refused(.topicAlreadyExists, _)?: break
             case let error?: throw error

@@ -51,6 +51,15 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a bench waits for the quota`() async throws {
+            try await TestCluster.run("bench-quota", Self.oneBroker) { cluster in
+                try await limit("martlet-bench", to: "1", in: cluster)
+                try await cluster.succeed("topic", "create other --partitions 1")
+                let run = try await cluster.attempt("bench", "--partitions 15 --records 1 --clean")
+                #expect(run.isSuccess && !run.errors.contains("cannot delete"), "\(run.report)")
+            }
+        }
+
         @Test func `a mirror that is to end waits for the quota`() async throws {
             try await TestCluster.run("quota-from", Self.oneBroker) { old in
                 try await TestCluster.run("quota-to", Self.oneBroker) { new in
