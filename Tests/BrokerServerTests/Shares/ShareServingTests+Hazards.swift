@@ -1,4 +1,5 @@
 import KafkaProtocol
+import LogCapture
 import Metadata
 import Model
 import NIOCore
@@ -459,8 +460,9 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
-    @Test func `a group skips nothing in a partition that has lost its state`() async throws {
-        let (broker, client) = try await start(group: ["share.auto.offset.reset": "latest"])
+    @Test(arguments: ["latest", "earliest"])
+    func `a group skips nothing in a partition that has lost its state`(at: String) async throws {
+        let (broker, client) = try await start(group: ["share.auto.offset.reset": at])
         try await produce(client, testBatch(["a"]))
         try await broker.reference.run { broker in
             guard let known = broker.shard.table.partition("t", 0) else { return }
@@ -473,6 +475,9 @@ extension ShareServingTests {
             known.producers.lose(index: later.producers.lostIndex)
         }
         #expect(try await ShareMember("1", broker).fetch() == ["ax1"])
+        // The journal tells of it only where the group's setting is passed over.
+        let line = broker.log.last("Share group \"g\" begins at the first record of t-0")
+        #expect(line?.metadata["MARTLET_PARTITION"] == (at == "latest" ? "0" : nil))
         try await broker.stop()
     }
 
