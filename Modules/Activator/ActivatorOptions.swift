@@ -120,7 +120,8 @@ extension ActivatorSettings {
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: 64 << 10)
         let count = max(0, read(file, &bytes, bytes.count))
-        let line = bytes[..<count].prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
+        let text = ByteOrderMark.removed(from: bytes[..<count])
+        let line = text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
         guard count < bytes.count, !line.isEmpty else {
             throw DaemonFailure(status: .config, reason: "\(path) is empty, or too large")
         }

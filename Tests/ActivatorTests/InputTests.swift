@@ -81,6 +81,8 @@ import Testing
         }
         try "new".write(toFile: file, atomically: false, encoding: .utf8)
         #expect(read() == "new")
+        try Data(Array("\u{FEFF}windows\r\n".utf8)).write(to: URL(fileURLWithPath: file))
+        #expect(read() == "windows")
     }
 
     @Test func `a check of the settings reads their files, but no credentials`() throws {
