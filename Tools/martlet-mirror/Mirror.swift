@@ -40,9 +40,10 @@ struct Mirror: ToolCommand {
             stopped or killed at any time and goes on when it is started again: nothing is \
             lost. Nothing is copied twice either, unless this cluster fails at the same moment, \
             somebody deletes that topic, or compaction or retention here deletes some of the \
-            last records before the next start. Run one mirror for each topic, and let nobody \
-            else write to the copies before it has ended: the mirror warns of records that come \
-            between its own. Records that a topic has here when its \
+            last records before the next start. Run one mirror for each topic: a second one on \
+            the same machine is refused, but one on another machine copies records twice. Let \
+            nobody else write to the copies before it has ended: the mirror warns of records that \
+            come between its own. Records that a topic has here when its \
             copying begins stay, and the mirror warns of them. If a partition there loses records \
             and uses their offsets again, as after `martlet topic recover`, the mirror says so: \
             the copy keeps them, and gets the new ones, too. A group that had not read the lost \
@@ -133,6 +134,8 @@ struct Mirror: ToolCommand {
     private func copy(from source: ClusterClient, groupSource: ClusterClient?) async throws {
         let choice = TopicChoice(topics, except: except + [PositionTopic.name])
         try await cluster.withClient("martlet-mirror") { target in
+            var claims = try await TopicClaims(of: choice, from: source, to: target)
+            defer { claims.release() }
             var mirrored = MirroredTopics(
                 from: source,
                 to: target,
