@@ -85,7 +85,10 @@ struct DaemonFile {
             guard seen.insert(SmallFiles.whole(other)).inserted,
                 let text = try? SmallFiles.read(other)
             else { return [] }
-            return SettingsText(text).ports.intersection(wanted.ports).sorted().map {
+            // Another run may just have given this very file its ports.
+            let isOwn = SmallFiles.whole(other) == SmallFiles.whole(path)
+            let used = (isOwn ? settings : SettingsText(text)).ports
+            return used.intersection(wanted.ports).sorted().map {
                 "\(path) would get port \($0), which \(other) uses"
             }
         }

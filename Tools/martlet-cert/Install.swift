@@ -105,6 +105,8 @@ struct Install: ToolCommand {
         let (folderMode, fileMode): (mode_t, mode_t) =
             asCredentials ? (0o700, 0o600) : (0o750, 0o640)
         try SmallFiles.makeFolder(tls, mode: folderMode, owner: owner)
+        // Two runs at once would take each other's unfinished files, and mix their keys.
+        try SmallFiles.lock(tls)
         // One that was there may have been closed to the daemons.
         try SmallFiles.setAccess(to: tls, mode: folderMode, owner: owner)
         // Keys first: a daemon that reads a pair half-way keeps what it has.

@@ -78,7 +78,12 @@ enum SmallFiles {
             let above = parts.dropLast().joined(separator: "/")
             try makeFolder(path.hasPrefix("/") ? "/\(above)" : above, mode: 0o755)
         }
-        guard mkdir(path, 0o700) == 0 else { throw failure("make", path) }
+        guard mkdir(path, 0o700) == 0 else {
+            let (isTaken, error) = (errno == EEXIST, failure("make", path))
+            // Another run may just have made it.
+            if isTaken, access(path, F_OK) == 0 { return }
+            throw error
+        }
         try setAccess(to: path, mode: mode, owner: owner)
     }
 

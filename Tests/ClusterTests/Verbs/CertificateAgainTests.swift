@@ -1,0 +1,34 @@
+import ClusterHarness
+import Testing
+
+extension ClusterTests {
+    @Suite("martlet cert, when it runs twice")
+    struct CertificateAgainTests {
+        /// Runs lines of the shell in a new folder; they must all succeed.
+        private func run(_ lines: String) async throws {
+            let folder = try Places.makeDirectory("cert")
+            defer { Places.remove(folder) }
+            let tool = try Places.product("martlet-cert")
+            let script = "set -e; cert() { '\(tool)' \"$@\"; }\n\(lines)"
+            let run = try await runCommand("sh", ["-c", script], in: folder)
+            #expect(run.isSuccess, "\(run.report)")
+        }
+
+        @Test func `installs at the same time leave the files of one of them`() async throws {
+            try await run(
+                """
+                cert init --broker 1=b1 --out s; cp -r s/machines/b1 old
+                cert renew --new-keys --out s; cp -r s/machines/b1 new
+                for round in 1 2 3 4 5 6 7 8 9 10; do
+                    mkdir $round; echo 'broker_id: 1' > $round/brokerd.yaml
+                    echo 'controllers: ["1@127.0.0.1:9190"]' >> $round/brokerd.yaml
+                    cert install old --etc $round --yes & first=$!
+                    cert install new --etc $round --yes; wait $first
+                    last=new; if cmp -s old/peer.key $round/tls/peer.key; then last=old; fi
+                    for name in $(ls $round/tls); do cmp $last/$name $round/tls/$name; done
+                done
+                """
+            )
+        }
+    }
+}
