@@ -67,9 +67,7 @@ struct Init: ToolCommand {
     private func fill(_ store: CertificateStore) throws {
         let changed = try changedMachines(store)
         var clients = client
-        if SmallFiles.names(in: "\(store.folder)/clients").isEmpty,
-            !clients.contains(Administrator.name)
-        {
+        if isFirstRun(store), !clients.contains(Administrator.name) {
             clients.append(Administrator.name)
         }
         let machines = Set(try store.machines().map(\.name)).union(changed.map(\.name))
@@ -89,6 +87,15 @@ struct Init: ToolCommand {
         for name in clients {
             Terminal.put("for the user \(name): \(store.folder(ofClient: name))\n")
         }
+    }
+
+    /// Whether there is no client yet, or only what a first run has left that did not end.
+    private func isFirstRun(_ store: CertificateStore) -> Bool {
+        let clients = SmallFiles.names(in: "\(store.folder)/clients").map(store.folder(ofClient:))
+        let machines = SmallFiles.names(in: "\(store.folder)/machines").map(store.folder(of:))
+        // The folders get the authorities' certificates in the last step of a run.
+        let files = (clients + machines).flatMap { SmallFiles.names(in: $0) }
+        return clients.isEmpty || !files.contains { $0.hasSuffix("ca.crt") }
     }
 
     /// The machines that were named, with what they had before.

@@ -14,6 +14,20 @@ extension ClusterTests {
             #expect(run.isSuccess, "\(run.report)")
         }
 
+        @Test func `a first init that did not end makes admin the next time`() async throws {
+            try await run(
+                """
+                cert init --broker 1=b1 --out s; rm -r s/clients s/machines
+                mkdir -p s/clients/app/client.key.new
+                if cert init --broker 1=b1 --client app --out s; then exit 1; fi
+                rmdir s/clients/app/client.key.new
+                cert init --broker 1=b1 --client app --out s; test -f s/clients/admin/client.crt
+                rm -r s/clients/admin
+                cert init --broker 1=b1 --client app --out s; test ! -e s/clients/admin
+                """
+            )
+        }
+
         @Test func `installs at the same time leave the files of one of them`() async throws {
             try await run(
                 """
