@@ -187,12 +187,16 @@ struct Restore: ToolCommand {
         // A topic that is hidden from the user need not exist.
         try await client.requireVisible(topics: [topic.name])
         let words = ShellWord.topic(topic.name, with: cluster.choice.joined(separator: " "))
+        // Topics are restored in this order, and a restore that is killed says nothing.
+        let present = Set(found.filter { $0.error == nil }.map(\.name))
+        let last = names.last { present.contains($0) } ?? topic.name
         throw ToolFailure(
             .refused,
             "topic '\(topic.name)' exists already",
             advice: """
                 Delete it first (martlet topic delete \(words)), \
-                restore --as NAME, or name only the other topics.
+                restore --as NAME, or name only the other topics. If a restore of these topics \
+                was interrupted, '\(last)' may not be whole: delete it, and restore it again.
                 """
         )
     }

@@ -57,6 +57,15 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the next restore names the topic that may not be whole`() async throws {
+            try await run("restore-again") { cluster in
+                try await cluster.succeed("restore", "files")
+                let again = try await cluster.attempt("restore", "files")
+                #expect(again.errors.contains("'a' exists already"), "\(again.report)")
+                #expect(again.errors.contains("'b' may not be whole"), "\(again.report)")
+            }
+        }
+
         @Test func `a file that fails midway is named as the reason`() async throws {
             try await run("restore-bad-file") { cluster in
                 let folder = BackupFolder("\(cluster.directory)/files")
