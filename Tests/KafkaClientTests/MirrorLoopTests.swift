@@ -217,6 +217,29 @@ extension MirrorLoop {
         }
     }
 
+    @Test func `a mirror that is to end fails if others wrote to the copy`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        try await ClusterClientTests.send(["a", "b"], over: source)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        await here.with { state in
+            state.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1)
+            state.mischief = { [unowned state] api, _ in
+                if api == .produce { state.topics["orders"]?[0].nextOffset += 1 }
+                return .none
+            }
+        }
+        var loop = try await MirrorLoop.ofAll(from: source, to: target, groups: false, ends: true)
+        loop.say = { _ in }
+        let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
+        #expect(failure?.message == "somebody else has written to orders meanwhile")
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror goes on after the topic of its positions was deleted`() async throws {
         try await withMirror { there, here, lines in
             await here.with { state in

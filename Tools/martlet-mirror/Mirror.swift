@@ -43,11 +43,11 @@ struct Mirror: ToolCommand {
             last records before the next start. Run one mirror for each topic: a second one on \
             the same machine is refused, but one on another machine copies records twice. Let \
             nobody else write to the copies before it has ended: the mirror warns of records that \
-            come between its own. Records that a topic has here when its \
-            copying begins stay, and the mirror warns of them. If a partition there loses records \
-            and uses their offsets again, as after `martlet topic recover`, the mirror says so: \
-            the copy keeps them, and gets the new ones, too. A group that had not read the lost \
-            ones there goes on behind them here as well.
+            come between its own, and --exit then ends with 1. Records that a topic has here \
+            when its copying begins stay, and the mirror warns of them. If a partition there \
+            loses records and uses their offsets again, as after `martlet topic recover`, the \
+            mirror says so: the copy keeps them, and gets the new ones, too. A group that had not \
+            read the lost ones there goes on behind them here as well.
 
             A named topic that does not exist there is told of, and so are topics, settings and \
             offsets of groups that this cluster does not take. The rest is copied; with --exit \

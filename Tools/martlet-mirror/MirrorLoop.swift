@@ -116,6 +116,7 @@ struct MirrorLoop {
                 + Words.count(found.partitions.count, "partition")
         )
         guard lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
+        try otherWriters.requireNone()
     }
 
     /// The topics, settings and offsets of groups that are wanted, and not copied now.

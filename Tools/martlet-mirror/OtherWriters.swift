@@ -1,4 +1,5 @@
 import KafkaClient
+import ToolSupport
 
 /// Finds copies to which somebody else writes while the mirror does.
 struct OtherWriters {
@@ -14,5 +15,16 @@ struct OtherWriters {
             mirror of the same topic, records are copied twice: stop one of the two
             """
         }
+    }
+
+    /// Fails at the end of a run in which there were any: scripts do not read warnings.
+    func requireNone() throws(ToolFailure) {
+        guard !toldTopics.isEmpty else { return }
+        throw ToolFailure(
+            .refused,
+            "somebody else has written to \(toldTopics.sorted().joined(separator: ", ")) meanwhile",
+            advice: "All records are copied. If that was a second mirror, they are there twice: "
+                + "delete the copy, and run one mirror."
+        )
     }
 }

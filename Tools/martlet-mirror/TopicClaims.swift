@@ -21,8 +21,9 @@ struct TopicClaims {
         to target: ClusterClient,
         patience: Duration = .seconds(2)
     ) async throws {
-        let there = try await source.describe(topics: nil)
+        // The target first: a tool's client that has no connection after five seconds is closed.
         let here = try await target.describe(topics: [])
+        let there = try await source.describe(topics: nil)
         let chosen = there.topics.map(\.name).filter { choice.contains($0) }
         let end = ContinuousClock.now + patience
         // In order, so that of two mirrors which start together one gets all.
