@@ -153,7 +153,14 @@ struct Mirror: ToolCommand {
             )
             loop.sourceWords = other.choice
             await warnOfUnusedPatterns(choice, source)
+            // A mirror that goes on finds new topics at a later look.
+            guard exit else { return try await loop.run() }
+            let counts = try await source.partitionCountsOfAllBrokers()
             try await loop.run()
+            try await loop.requireNoneMissed(
+                of: counts.filter { choice.contains($0.key) },
+                in: source
+            )
         }
     }
 

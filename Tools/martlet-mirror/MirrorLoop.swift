@@ -10,6 +10,8 @@ struct MirrorLoop {
     var say: @Sendable (String) -> Void = { Terminal.say($0) }
     /// Name the source in advised commands, which would else ask the cluster here.
     var sourceWords: [String] = []
+    /// The partitions that there were to copy at the beginning of the run, or at its end.
+    private(set) var seen: Set<PartitionName> = []
     private let source: ClusterClient
     private let target: ClusterClient
     private var topics: MirroredTopics
@@ -88,6 +90,7 @@ struct MirrorLoop {
                 advice: namingSource("martlet topic list shows what the other cluster has.")
             )
         }
+        seen = Set(found.partitions)
         let told = await tellOfNotCopied(found)
         while true {
             do {
@@ -110,6 +113,7 @@ struct MirrorLoop {
                 tellOfReturn(after: error)
             }
         }
+        seen.formUnion(found.partitions)
         _ = await tellOfNotCopied(found, except: told)
         say(
             "martlet mirror: copied \(Words.count(copiedRecords, "record")) of "
@@ -123,10 +127,6 @@ struct MirrorLoop {
     private var lacking: [String] { topics.lacking + (groups?.lacking ?? []) }
 
     private var notCopied: String { "not copied: \(lacking.joined(separator: ", "))" }
-
-    private func namingSource(_ text: String) -> String {
-        AdvisedCommands.naming(cluster: sourceWords, in: text)
-    }
 
     /// Says what the topics have that no mirror copies, and returns these lines.
     private func tellOfNotCopied(

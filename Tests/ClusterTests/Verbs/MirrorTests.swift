@@ -59,6 +59,32 @@ extension ClusterTests {
 
         // MARK: Mirror
 
+        @Test func `a topic that one broker there lacks is not missed in silence`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 2
+            try await TestCluster.run("mirror-stale", shape) { old in
+                let (stale, controller) = (old.broker(2), old.controllers[0])
+                try await old.succeed("topic", "create old --replication-factor 2")
+                try await eventually("both have it") {
+                    try await old.partitionsInSync("old").first?.isrs.count == 2
+                }
+                _ = try await stale.stop()
+                try await old.succeed("topic", "create new --replication-factor 1")
+                controller.send(SIGKILL)
+                _ = try await controller.untilEnded(within: .seconds(20))
+                try stale.start()
+                try await stale.waitUntilReady()
+                let address = String(old.bootstrap.split(separator: ",")[1])
+                try await TestCluster.run("mirror-stale-to", Self.oneBroker) { new in
+                    let run = try await new.attempt("mirror", "--from \(address) --exit")
+                    // The client may have asked the other broker.
+                    let isCopied = run.isSuccess && run.errors.contains("'new' has")
+                    let isNamed = !run.isSuccess && run.errors.contains("disagree on 'new'")
+                    #expect(isCopied || isNamed, "\(run.report)")
+                }
+            }
+        }
+
         @Test func `a mirror that is killed again and again copies every record once`() async throws
         {
             try await TestCluster.run("mirror-from", Self.oneBroker) { old in
