@@ -47,9 +47,8 @@ public struct DaemonArguments: Equatable, Sendable {
                     action = .refuse("\(program): \(option) needs a value\n\(help)")
                     return
                 }
-                // Who names two files expects both to count.
-                if option != "--data-directory", !config.isEmpty, config != text {
-                    action = .refuse("\(program): \(option) is given twice\n\(help)")
+                if let reason = problem(with: text, for: option) {
+                    action = .refuse("\(program): \(reason)\n\(help)")
                     return
                 }
                 if option == "--data-directory" { dataDirectory = text } else { config = text }
@@ -67,6 +66,18 @@ public struct DaemonArguments: Equatable, Sendable {
         if config.isEmpty {
             action = .refuse("\(program): --config is missing\n\(help)")
         }
+    }
+
+    /// Why an option cannot have this value; nil if it can.
+    private func problem(with text: String, for option: String) -> String? {
+        let isDirectory = option == "--data-directory"
+        let earlier = isDirectory ? dataDirectory ?? "" : config
+        // Who names two files or folders expects both to count.
+        guard earlier.isEmpty || earlier == text else { return "\(option) is given twice" }
+        // Neither systemd nor, behind an equals sign, a shell replaces the tilde.
+        guard isDirectory, let first = text.first, first == "~" || first == "$" else { return nil }
+        return "\(option): \(first) is not replaced here, so write the whole path. "
+            + "If the data is in a folder of this very name, write \"./\(text)\""
     }
 
     private static func helpWithoutData(_ program: String) -> String {

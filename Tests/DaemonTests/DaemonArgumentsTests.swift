@@ -33,6 +33,17 @@ private func read(_ arguments: String...) -> DaemonArguments {
             (["--config="], "brokerd: --config needs a value"),
             (["--config", "b", "--port", "1"], "brokerd: unknown argument --port"),
             (["-c", "a", "--config", "b"], "brokerd: --config is given twice"),
+            (
+                ["--data-directory=a", "--data-directory=b"],
+                "brokerd: --data-directory is given twice"
+            ),
+            (
+                ["--data-directory=~/d"],
+                """
+                brokerd: --data-directory: ~ is not replaced here, so write the whole path. \
+                If the data is in a folder of this very name, write "./~/d"
+                """
+            ),
             (["--config", "b", "extra"], "brokerd: unknown argument extra"),
             (["--check-config=1"], "brokerd: --check-config takes no value"),
         ]
