@@ -138,7 +138,9 @@ struct Reset: ToolCommand {
     private func refuseTimeAsOffset(_ plan: OffsetResetPlan) throws {
         guard let to, let number = Int64(to), plan.changes.allSatisfy({ $0.end < number })
         else { return }
-        let time: Int64 = number < 10_000_000_000 ? number * 1_000 : number
+        var time: Int64 = number < 10_000_000_000 ? number * 1_000 : number
+        // Microseconds and nanoseconds.
+        while time >= 1_000_000_000_000_000 { time /= 1_000 }
         let now = Terminal.wallClockMilliseconds
         let day: Int64 = 86_400_000
         guard time > now - 3_650 * day, time < now + day else { return }

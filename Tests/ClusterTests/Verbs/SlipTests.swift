@@ -37,7 +37,7 @@ extension ClusterTests {
             try await TestCluster.run("slip-offset", shape) { cluster in
                 try await cluster.succeed("topic", "create t --partitions 1")
                 try await cluster.succeed("produce", "t", input: "a\nb\n")
-                for time in ["$(date +%s)", "$(date +%s)000"] {
+                for time in ["$(date +%s)", "$(date +%s)000", "$(date +%s%6N)", "$(date +%s%N)"] {
                     let run = try await cluster.attempt("group", "reset g t --to \(time) --yes")
                     #expect(run.exit == .status(1), "\(run.report)")
                     #expect(run.errors.contains("looks like a time"), "\(run.report)")
