@@ -25,17 +25,22 @@ public enum PlainNumber {
     /// Why a retention without a unit cannot be meant as milliseconds; nil if it can.
     ///
     /// Numbers below 1,000 count days or hours, except those with which scripts empty a topic.
-    /// Whole days in seconds, such as 604800, would keep the records for minutes.
+    /// Whole days in seconds, such as 604800, would keep the records for minutes, and whole
+    /// hours, such as 3600, for seconds.
     public static func doubt(about written: String, for setting: String) -> String? {
+        // The cluster takes a number with blanks around it.
+        let written = written.filter { !$0.isWhitespace }
         guard setting == "retention.ms" || setting == "log.retention.ms",
             let count = Int64(written), count > 1
         else { return nil }
         let purges: [Int64] = [10, 100, 500]
         let isSmall = count < 1_000 && !purges.contains(count)
         let isSeconds = count.isMultiple(of: 86_400) && !count.isMultiple(of: 60_000)
+        let isHours = count.isMultiple(of: 3_600) && !count.isMultiple(of: 1_000)
         // Beyond ten years in seconds, the number is a sound one of milliseconds.
-        guard isSmall || isSeconds, count <= 315_360_000 else { return nil }
-        let meant = isSmall ? "\(count)d or \(count)h" : "\(count / 86_400)d"
+        guard isSmall || isSeconds || isHours, count <= 315_360_000 else { return nil }
+        let long = isSeconds ? "\(count / 86_400)d" : "\(count / 3_600)h"
+        let meant = isSmall ? "\(count)d or \(count)h" : long
         return "\(setting)=\(written) deletes records after \(count) milliseconds. "
             + "Write a unit: \(meant), or \(count)ms if that is meant"
     }

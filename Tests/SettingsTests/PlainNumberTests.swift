@@ -24,10 +24,11 @@ import Testing
     }
 
     @Test func `a retention in days, hours or seconds needs its unit`() {
-        for written in ["7", "168", "365", "86400", "604800", "31536000"] {
+        for written in ["7", " 7", "168", "365", "3600", "43200", "86400", "604800", "31536000"] {
             #expect(PlainNumber.doubt(about: written, for: "retention.ms") != nil)
             #expect(PlainNumber.doubt(about: written, for: "segment.ms") == nil)
         }
+        #expect(PlainNumber.doubt(about: "3600000", for: "retention.ms") == nil)
         for written in ["-1", "0", "1", "100", "1000", "7ms", "7d", "86400000", "604800000"] {
             #expect(PlainNumber.doubt(about: written, for: "retention.ms") == nil)
         }
