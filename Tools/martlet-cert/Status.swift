@@ -38,6 +38,7 @@ struct Status: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
+        guard !etc.isEmpty else { throw ValidationError("--etc needs a folder") }
         for address in address where Address(address) == nil {
             throw ValidationError("'\(address)' is no address; one looks like b1.example:9093")
         }

@@ -71,7 +71,9 @@ extension ClusterTests {
         }
 
         // Not with init, which would write to the machine's root if it took the option.
-        @Test(arguments: ["revoke b1 --out ''", "install m --etc ''", "install m --units ''"])
+        @Test(arguments: [
+            "revoke b1 --out ''", "install m --etc ''", "install m --units ''", "status --etc ''",
+        ])
         func `certificates go to no folder without a name`(words: String) async throws {
             try await Self.expectRefusal("cert", words, saying: "needs a folder")
         }
