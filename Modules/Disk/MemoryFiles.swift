@@ -100,6 +100,7 @@ public final class MemoryFiles: FileStore {
         if mode == .create { try pause(.open, path) }
         return try withState { state throws(DiskError) in
             try state.check(.open, path)
+            if mode == .read || mode == .scan { try state.checkRead(path, .open) }
             switch state.names[path] {
             case .file(let inode):
                 return MemoryFile(
