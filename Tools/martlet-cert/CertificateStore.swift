@@ -123,8 +123,10 @@ struct CertificateStore {
     ///
     /// - Parameters:
     ///   - isRenewed: whether certificates that are right are replaced, too.
-    ///   - hasNewKeys: whether keys are.
-    func provide(_ machine: Machine, isRenewed: Bool = false, hasNewKeys: Bool = false) throws {
+    ///   - former: if keys are, the serial numbers to revoke; nil if keys are kept.
+    func provide(_ machine: Machine, isRenewed: Bool = false, revoking former: Set<String>? = nil)
+        throws
+    {
         let folder = folder(of: machine.name)
         try SmallFiles.makeFolder(folder, mode: 0o700)
         let name = String(machine.name.prefix(64))
@@ -139,7 +141,7 @@ struct CertificateStore {
             ),
             by: clients,
             isRenewed: isRenewed,
-            hasNewKey: hasNewKeys
+            revoking: former
         )
         // Last, since it says which daemons there are.
         try provide(
@@ -153,7 +155,7 @@ struct CertificateStore {
             ),
             by: peers,
             isRenewed: isRenewed,
-            hasNewKey: hasNewKeys
+            revoking: former
         )
     }
 
@@ -217,7 +219,9 @@ struct CertificateStore {
     func folder(ofClient name: String) -> String { "\(folder)/clients/\(name)" }
 
     /// Makes what a client lacks, or its certificate anew.
-    func provide(client name: String, isRenewed: Bool = false, hasNewKey: Bool = false) throws {
+    func provide(client name: String, isRenewed: Bool = false, revoking former: Set<String>? = nil)
+        throws
+    {
         let folder = folder(ofClient: name)
         try SmallFiles.makeFolder(folder, mode: 0o700)
         let template = CertificateTemplate(commonName: name, validity: validity, uses: [.client])
@@ -227,7 +231,7 @@ struct CertificateStore {
             template,
             by: clients,
             isRenewed: isRenewed,
-            hasNewKey: hasNewKey
+            revoking: former
         )
     }
 
@@ -266,13 +270,13 @@ struct CertificateStore {
         _ template: CertificateTemplate,
         by authority: StoredAuthority,
         isRenewed: Bool,
-        hasNewKey: Bool
+        revoking former: Set<String>?
     ) throws {
         let (keyPath, path) = ("\(folder)/\(name).key", "\(folder)/\(name).crt")
         // Somebody else may have the key of a revoked certificate, and could use the new one.
         // A renewal also replaces a certificate that cannot be read.
         let isRevoked = try (try? certificate(path)).map(authority.hasRevoked) ?? false
-        var kept = hasNewKey || isRevoked ? nil : try SmallFiles.read(keyPath)
+        var kept = former != nil || isRevoked ? nil : try SmallFiles.read(keyPath)
         if let old = kept.flatMap({ try? PrivateKey(pem: $0) }),
             try authority.hasRevoked(key: old, of: template.commonName)
         {
@@ -288,6 +292,12 @@ struct CertificateStore {
             return
         }
         let made = try authority.certify(key, as: template)
+        // After the signing, since a name with only revoked certificates is not renewed. Before the
+        // writing, since it is no longer due then. So a second run finishes one that was killed.
+        if let former {
+            let valid = try authority.issued(to: made.owner)
+            try authority.revoke(valid.filter { former.contains($0.serial) })
+        }
         if kept == nil { try SmallFiles.write(key.pem, to: keyPath, mode: 0o600) }
         try SmallFiles.write(made.pem, to: path, mode: 0o644)
         Terminal.put("wrote \(path), valid until \(Day.text(made.validity.notAfter))\n")

@@ -49,7 +49,7 @@ struct Renew: ToolCommand {
             throw ToolFailure(.refused, "\(store.folder) has no machine and no client '\(name)'")
         }
         var count = 0
-        func renewIfDue(_ candidate: String, _ provide: () throws -> Void) throws {
+        func renewIfDue(_ candidate: String, _ provide: (Set<String>?) throws -> Void) throws {
             guard name.isEmpty || name.contains(candidate) else { return }
             let former = try [store.clients, store.peers].map {
                 ($0, try $0.issued(to: candidate))
@@ -64,31 +64,21 @@ struct Renew: ToolCommand {
                 // The one that lasts longest may be an older one, or may never have been written.
                 guard isSoon || store.hasFile(of: candidate, endingBefore: end) else { return }
             }
-            try provide()
+            let serials = former.flatMap { $0.1 }.map(\.serial)
+            try provide(newKeys ? Set(serials) : nil)
             count += 1
-            // At once: if a later one fails, this one is not due in the next run.
-            guard newKeys else { return }
-            do {
-                for (authority, certificates) in former { try authority.revoke(certificates) }
-            } catch let failure as ToolFailure {
-                let advice = """
-                    The former keys of '\(candidate)' are still valid. Renew it once more with \
-                    --new-keys, by its name and without --within.
-                    """
-                throw ToolFailure(failure.status, failure.message, advice: advice)
-            }
         }
         for machine in machines {
-            try renewIfDue(machine.name) {
-                try store.provide(machine, isRenewed: true, hasNewKeys: newKeys)
+            try renewIfDue(machine.name) { former in
+                try store.provide(machine, isRenewed: true, revoking: former)
                 // In a turn of its own, a client of that name would revoke what was just made.
                 guard clients.contains(machine.name) else { return }
-                try store.provide(client: machine.name, isRenewed: true, hasNewKey: newKeys)
+                try store.provide(client: machine.name, isRenewed: true, revoking: former)
             }
         }
         for client in clients where !machines.contains(where: { $0.name == client }) {
-            try renewIfDue(client) {
-                try store.provide(client: client, isRenewed: true, hasNewKey: newKeys)
+            try renewIfDue(client) { former in
+                try store.provide(client: client, isRenewed: true, revoking: former)
             }
         }
         try store.spread()

@@ -28,6 +28,26 @@ extension ClusterTests {
             )
         }
 
+        @Test(arguments: [
+            "authorities/clients/revoked", "authorities/peers/revoked", "machines/b1/server.crt",
+            "machines/b1/peer.crt", "clients/admin/client.crt",
+        ])
+        func `a second renewal revokes what the first has left`(file: String) async throws {
+            try await run(
+                """
+                cert init --broker 1=b1 --days 10 --out s
+                old=$(ls s/authorities/*/issued/*); mkdir s/\(file).new
+                if cert renew --new-keys --within 30 --out s; then exit 1; fi
+                rmdir s/\(file).new; cert renew --new-keys --within 30 --out s
+                for path in $old; do grep -q $(basename $path .crt) s/machines/b1/*-revoked; done
+                for path in s/machines/b1/server.crt s/machines/b1/peer.crt s/clients/*/client.crt
+                do
+                    for copy in $old; do if cmp -s $path $copy; then exit 1; fi; done
+                done
+                """
+            )
+        }
+
         @Test func `installs at the same time leave the files of one of them`() async throws {
             try await run(
                 """
