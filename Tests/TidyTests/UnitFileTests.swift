@@ -142,6 +142,19 @@ import Testing
         }
     }
 
+    @Test func `a run that fails leaves no half-made settings`() throws {
+        try withInstalledRoot { root in
+            let script = """
+                sed() { [[ $* != *data_directory* ]] && command sed "$@"; }; export -f sed
+                DESTDIR="$0/stage" Tools/install --bin "$0/bin"
+                """
+            #expect(try run(["bash", "-c", script, root.path]).status == 1)
+            let folder = "\(root.path)/stage/etc/martlet"
+            #expect(FileManager.default.fileExists(atPath: folder))
+            #expect(!FileManager.default.fileExists(atPath: "\(folder)/brokerd.yaml"))
+        }
+    }
+
     @Test func `paths begin where the caller stands, and no option is passed over`() throws {
         try withInstalledRoot { root in
             let tool = repository.root.appendingPathComponent("Tools/install").path
