@@ -32,30 +32,30 @@ extension Recover {
     /// How far groups have read in partitions, at the last moment without new records.
     ///
     /// - Parameter named: what was found earlier; it counts for groups that do not answer now.
+    /// - Returns: also whether some may be missing, since they could not be asked.
     static func readers(
         of partitions: [PartitionName],
         besides named: [GroupAhead],
         _ client: ClusterClient
-    ) async -> [GroupAhead] {
-        guard !partitions.isEmpty else { return [] }
+    ) async -> (groups: [GroupAhead], mayLackSome: Bool) {
+        guard !partitions.isEmpty else { return ([], false) }
         // Which copy goes on is not certain yet, so all that have read anything are wanted.
         let starts = Dictionary(uniqueKeysWithValues: partitions.map { ($0, Int64(0)) })
         let found = try? await client.groupsAhead(of: starts)
-        if found?.mayLackSome != false {
-            Terminal.say(
-                """
-                martlet topic: warning: not all consumer groups can be asked. When they can, run \
-                `martlet cluster doctor`, before producers go on.
-                """
-            )
-        }
+        let mayLackSome = found?.mayLackSome != false
+        if mayLackSome { Terminal.say(unasked) }
         let groups = found?.groups ?? []
         let answered = Set(groups.map(\.group))
-        return groups + named.filter { !answered.contains($0.group) }
+        return (groups + named.filter { !answered.contains($0.group) }, mayLackSome)
     }
 
+    private static let unasked = """
+        martlet topic: warning: not all consumer groups can be asked, so some may skip new \
+        records. When they can, run this command again, before producers go on.
+        """
+
     /// Sets back the groups that an earlier run has left beyond the end of a recovered partition;
-    /// false if one of them stays there.
+    /// false if one of them stays there, or cannot be asked.
     ///
     /// A group that new records have reached cannot be told from one that has read them.
     func finishEarlierRun(_ client: ClusterClient) async throws -> Bool {
@@ -72,17 +72,15 @@ extension Recover {
         }
         guard !recovered.isEmpty else { return true }
         let found = try? await client.groupsAhead(in: recovered)
-        if found?.mayLackSome != false {
-            Terminal.say("martlet topic: warning: not all consumer groups can be asked")
-        }
-        guard let groups = found?.groups, !groups.isEmpty else { return true }
+        var isDone = found?.mayLackSome == false
+        if !isDone { Terminal.say(Self.unasked) }
+        guard let groups = found?.groups, !groups.isEmpty else { return isDone }
         for ahead in groups {
             print(printable("group '\(ahead.group)' is beyond the end of \(ahead.partition)"))
         }
         guard yes || Terminal.confirm("Set them back to the place of the last recovery?") else {
             return false
         }
-        var isDone = true
         for ahead in groups {
             // The present end is no substitute: new records may lie before it.
             let end = try? await client.recoveryOffset(of: ahead.partition)

@@ -22,7 +22,8 @@ struct Recover: ToolCommand {
 
             Consumer groups that have read beyond the best copy are set back to its end. For one \
             that has members, the command is shown that does it once they are stopped, and \
-            the status is 1.
+            the status is 1. It is 1, too, if not all groups can be asked: run the command again \
+            when they can.
 
             If no copy is left, --empty lets a partition begin again without records, at the \
             highest offset that a consumer group has committed for it. That is refused while a \
@@ -111,14 +112,14 @@ struct Recover: ToolCommand {
                 let readers = await Self.readers(of: Array(read.keys), besides: named, client)
                 let others = partitions.filter { !Self.isInternal($0) }
                 outcomes += try await recover(others, copies, client) { partition in
-                    let own = readers.filter { $0.partition == partition }
+                    let own = readers.groups.filter { $0.partition == partition }
                     let isBack = await Self.setBack(own, shownEnd: read[partition], client)
                     await Self.tellOfTransactions(in: partition, before: read[partition], client)
                     return isBack
                 }
                 if hasForgotten { await Self.tellOfAllTransactions(client) }
-                let areSetBack = try outcomes.map { try $0.get() }
-                guard isFinished, !areSetBack.contains(false) else { throw Self.groupsLeft }
+                let isDone = try !outcomes.map { try $0.get() }.contains(false)
+                guard isFinished, isDone, !readers.mayLackSome else { throw Self.groupsLeft }
             }
         }
     }

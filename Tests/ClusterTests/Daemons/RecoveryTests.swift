@@ -74,6 +74,7 @@ extension ClusterTests {
                     #expect(moved.errors.contains("orders-0 has no leader"), "\(moved.report)")
                 }
                 try await Self.commit(1 << 40, of: "orders", toGroup: "ahead", cluster)
+                try await Self.untilGroupsAnswer(cluster)
                 let recovered = try await cluster.run(
                     "martlet-topic",
                     ["recover", "orders/0", "--yes", "--bootstrap", cluster.bootstrap]
@@ -107,6 +108,43 @@ extension ClusterTests {
                 for number in 0..<9 {
                     #expect(output.contains("orders-\(number) goes on with broker 1"), "\(output)")
                 }
+            }
+        }
+
+        @Test func `a recovery ends with 1 while groups cannot be asked`() async throws {
+            var shape = ClusterShape()
+            shape.brokerSettings["offsets_topic_partitions"] = "1"
+            try await TestCluster.run("unasked", shape) { cluster in
+                try await cluster.create("orders", partitions: 1)
+                try await cluster.succeed("produce", "orders", input: "x\n")
+                try await Self.commit(20, of: "orders", toGroup: "ahead", cluster)
+                _ = try await cluster.partitionsInSync("orders")
+                // Only the leader is sure to have that offset.
+                let offsets = try await cluster.partitionsInSync("__consumer_offsets")
+                let last = try #require(offsets.first).leader
+                for id in 1...3 where id != last { cluster.broker(id).send(SIGKILL) }
+                try await eventually("the cluster misses two brokers") {
+                    try await cluster.metadata().brokers.count == 1
+                }
+                _ = try await cluster.untilStatus("2 without leader")
+                for _ in 0..<2 {
+                    let run = try await cluster.attempt("topic", "recover orders --yes")
+                    #expect(run.exit == .status(1), "\(run.report)")
+                    #expect(run.errors.contains("not all groups are set back"), "\(run.report)")
+                }
+                try await cluster.succeed("topic", "recover __consumer_offsets --yes")
+                try await Self.untilGroupsAnswer(cluster)
+                let output = try await cluster.succeed("topic", "recover orders --yes")
+                #expect(output.contains("group 'ahead' is set back"), "\(output)")
+            }
+        }
+
+        private static func untilGroupsAnswer(_ cluster: TestCluster) async throws {
+            try await eventually("all groups can be asked") {
+                let client = makeClient(cluster)
+                let found = try? await client.groupsAndGap()
+                await client.close()
+                return found?.mayLackSome == false
             }
         }
 
