@@ -91,7 +91,10 @@ struct ContextSecurity {
             warnIfOthersCanRead(path(name))
             do { return try Self.firstLine(of: path(name)) } catch { throw failure("\(error)") }
         case nil:
-            if let password = Terminal.environment("MARTLET_PASSWORD") { return password }
+            // Scripts fill it from a file, which may begin with a byte order mark.
+            if let password = Terminal.environment("MARTLET_PASSWORD") {
+                return String(fileText: Array(password.utf8))
+            }
             let question = "Password of \(user) for \(context.name)"
             if let password = Terminal.password(question), !password.isEmpty { return password }
             throw failure(
