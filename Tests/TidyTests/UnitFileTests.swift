@@ -148,7 +148,8 @@ import Testing
                 sed() { [[ $* != *data_directory* ]] && command sed "$@"; }; export -f sed
                 DESTDIR="$0/stage" Tools/install --bin "$0/bin"
                 """
-            #expect(try run(["bash", "-c", script, root.path]).status == 1)
+            let result = try run(["bash", "-c", script, root.path])
+            #expect(result.status == 1)
             let folder = "\(root.path)/stage/etc/martlet"
             #expect(FileManager.default.fileExists(atPath: folder))
             #expect(!FileManager.default.fileExists(atPath: "\(folder)/brokerd.yaml"))
