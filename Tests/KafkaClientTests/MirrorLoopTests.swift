@@ -240,6 +240,26 @@ extension MirrorLoop {
         for broker in [there, here] { await broker.stop() }
     }
 
+    @Test func `a mirror ends if another one has been faster`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        try await ClusterClientTests.send(["a", "b"], over: source)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1) }
+        var slow = try await MirrorLoop.ofAll(from: source, to: target)
+        var fast = try await MirrorLoop.ofAll(from: source, to: target)
+        (slow.say, fast.say) = ({ _ in }, { _ in })
+        try await fast.run()
+        let failure = await #expect(throws: ToolFailure.self) { try await slow.run() }
+        #expect(failure?.message == "another mirror has begun to copy 'orders' meanwhile")
+        #expect(await here.values("orders") == ["a", "b"])
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror goes on after the topic of its positions was deleted`() async throws {
         try await withMirror { there, here, lines in
             await here.with { state in

@@ -283,6 +283,7 @@ struct MirrorLoop {
         let appended = plan.filter {
             $1.remark == .appended || ($1.remark == .startedOver && $1.tail.upperBound > 0)
         }
+        try await notes.requireNoOtherMirror(at: appended.keys.filter { positions[$0] == nil })
         for topic in Set(appended.keys.map(\.topic)).sorted() {
             say(
                 "martlet mirror: warning: '\(topic)' has records here already; those from there "

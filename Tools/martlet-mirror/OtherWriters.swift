@@ -28,3 +28,23 @@ struct OtherWriters {
         )
     }
 }
+
+extension PositionTopic {
+    /// Fails if the records that copies have already are those of a mirror that has just begun.
+    ///
+    /// A mirror notes a position before it writes. So whoever sees its records sees that note, too.
+    ///
+    /// - Parameter partitions: copies with records, for which this mirror knows no position.
+    func requireNoOtherMirror(at partitions: [PartitionName]) async throws {
+        guard !partitions.isEmpty else { return }
+        let present = try await load().positions
+        guard let topic = partitions.filter({ present[$0] != nil }).map(\.topic).min() else {
+            return
+        }
+        throw ToolFailure(
+            .refused,
+            "another mirror has begun to copy '\(printable(topic))' meanwhile",
+            advice: "Two mirrors of one topic write its records twice, so this one ends."
+        )
+    }
+}
