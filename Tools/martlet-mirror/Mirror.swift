@@ -34,7 +34,8 @@ struct Mirror: ToolCommand {
             there: nothing was deleted, compacted or written by transactions. Otherwise the \
             mirror knows which offset became which. What consumer groups have committed there \
             is committed here, too, each time it grows, unless the group has members here. So \
-            consumers go on here where they were; some records may come to them twice.
+            consumers go on here where they were; some records may come to them twice. Offsets \
+            here never go back: if you reset or delete a group there, do that here, too.
 
             How far it is, a mirror notes in the topic martlet-mirror-positions here. It may be \
             stopped or killed at any time and goes on when it is started again: nothing is \
