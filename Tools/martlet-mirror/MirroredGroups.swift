@@ -170,6 +170,9 @@ struct MirroredGroups {
             return refused.values.min { $0.description < $1.description }
         } catch {
             guard case .refused(let code, _) = error else { throw error }
+            if code == .groupIDNotFound {
+                return .refused(code, message: "a share group has this name")
+            }
             guard code == .unknownMemberID else { return error }
             // Members here say themselves how far they are, but a retry does so for one topic only.
             guard group == RetriedLetters.group else { return nil }

@@ -431,7 +431,12 @@ final class TopicRestore: Sendable {
                     throw error
                 }
                 let members = "it has members; one that was killed counts until its session ends"
-                tell(group, code == .unknownMemberID ? members : "\(error)")
+                switch code {
+                case .unknownMemberID: tell(group, members)
+                case .groupIDNotFound:
+                    tell(group, "a share group has this name; the commands below would set it")
+                default: tell(group, "\(error)")
+                }
                 advise(group, toTake: offsets)
             }
         }

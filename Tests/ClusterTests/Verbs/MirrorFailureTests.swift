@@ -203,6 +203,7 @@ private struct Pair {
         try await new.succeed("group", "reset clash filled --to 0 --share --yes")
         let clash = try await new.attempt("mirror", "filled --exit --from \(old.bootstrap)")
         #expect(!clash.isSuccess && clash.errors.contains("group 'clash'"), "\(clash.report)")
+        #expect(clash.errors.contains("a share group has this name"), "\(clash.report)")
         #expect(!clash.errors.contains("here already"))
     }
 }

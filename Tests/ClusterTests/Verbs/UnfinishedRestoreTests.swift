@@ -46,6 +46,7 @@ extension ClusterTests {
                 let advice = "reset --bootstrap \(brokers) --yes --to 1 busy a/0"
                 #expect(restore.exit == .status(1), "\(restore.report)")
                 #expect(restore.errors.contains("martlet group \(advice)\n"), "\(restore.report)")
+                #expect(restore.errors.contains("a share group has this name"), "\(restore.report)")
                 try await cluster.succeed("group", advice)
             }
         }
