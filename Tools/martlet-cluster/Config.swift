@@ -1,23 +1,6 @@
 import ArgumentParser
 import KafkaClient
-import Settings
 import ToolSupport
-
-/// A setting or a limit as it is typed: `NAME=VALUE`, where a value may have a unit.
-struct NamedValue: ExpressibleByArgument {
-    let name: String
-    let value: String
-    /// Why the value is surely not what was meant.
-    let doubt: String?
-
-    init?(argument: String) {
-        let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        guard parts.count == 2, !parts[0].isEmpty else { return nil }
-        name = String(parts[0])
-        value = PlainNumber.text(String(parts[1]), for: name)
-        doubt = PlainNumber.doubt(about: String(parts[1]), for: name)
-    }
-}
 
 struct Config: ToolCommand {
     static let configuration = CommandConfiguration(
@@ -53,7 +36,7 @@ struct Config: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
-        if let doubt = config.compactMap(\.doubt).first { throw ValidationError(doubt) }
+        try NamedValue.check(config, reset: reset)
         guard broker == nil || (config.isEmpty && reset.isEmpty) else {
             throw ValidationError("--broker only shows: a change always holds for all brokers")
         }

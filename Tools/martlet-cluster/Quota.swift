@@ -67,6 +67,7 @@ struct Quota: ToolCommand {
                     : "nothing to change: --limit or --reset says what"
             )
         }
+        try NamedValue.check(limit, reset: reset)
         // Such a quota would be stored and limit nobody. One that is there can still be reset.
         if !limit.isEmpty {
             if let user, user.lowercased().hasPrefix("user:") {

@@ -2,35 +2,10 @@ import ArgumentParser
 import KafkaClient
 import KafkaProtocol
 import Model
-import Settings
 import ToolSupport
 
-/// What is configured for a topic, as it is typed: `NAME=VALUE`.
-///
-/// The value may be a time or a size with a unit; the cluster gets a plain number.
-struct TopicSetting: ExpressibleByArgument {
-    let name: String
-    let value: String
-    /// Why the value is surely not what was meant.
-    let doubt: String?
-
-    init?(argument: String) {
-        let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        guard parts.count == 2, !parts[0].isEmpty else { return nil }
-        name = String(parts[0])
-        value = PlainNumber.text(String(parts[1]), for: name)
-        doubt = PlainNumber.doubt(about: String(parts[1]), for: name)
-    }
-
-    /// What help and manual say of values.
-    static let units = """
-        A setting in ms takes s, min, h and d, too, and one in bytes KiB, MiB and GiB: \
-        retention.ms=7d, segment.bytes=100MiB.
-        """
-}
-
 /// Says what goes at once when logs begin to be compacted.
-func warnOfCompaction(_ topic: String, _ config: [TopicSetting]) {
+func warnOfCompaction(_ topic: String, _ config: [NamedValue]) {
     let policy = config.last { $0.name == "cleanup.policy" }?.value ?? ""
     guard policy.contains("compact") else { return }
     Terminal.say(
@@ -42,14 +17,14 @@ func warnOfCompaction(_ topic: String, _ config: [TopicSetting]) {
 }
 
 /// Says so if no write with `acks=all` can succeed: the cluster, as Kafka's, takes such settings.
-func warnOfAcksAll(_ topic: TopicDescription, _ config: [TopicSetting]) {
+func warnOfAcksAll(_ topic: TopicDescription, _ config: [NamedValue]) {
     let least = config.last { $0.name == minInsyncReplicas }.flatMap { Int($0.value) }
     guard let remark = topic.refusalOfAcksAll(copiesMin: least) else { return }
     Terminal.say("martlet topic: warning: '\(topic.name)' is not writable \(remark)")
 }
 
 /// Says so if the dead letter topic that is named does not exist: the cluster takes that.
-func warnOfDeadLetterTopic(_ config: [TopicSetting], _ client: ClusterClient) async {
+func warnOfDeadLetterTopic(_ config: [NamedValue], _ client: ClusterClient) async {
     guard let target = config.last(where: { $0.name == "martlet.dead.letter.topic" })?.value,
         !target.isEmpty, let cluster = try? await client.describe(topics: [target]),
         cluster.topics.contains(where: \.isUnknown)
@@ -69,7 +44,7 @@ struct Alter: ToolCommand {
         usage: "martlet topic alter <name> ... --config <name=value> [<option> ...]",
         discussion: """
             Settings that are not named stay as they are. `describe` shows them. \
-            \(TopicSetting.units)
+            \(NamedValue.units)
 
             The number of partitions can only grow. Records stay where they are; new ones with the \
             same key may go to another partition than before. New partitions get as many copies \
@@ -81,7 +56,7 @@ struct Alter: ToolCommand {
     var names: [String]
 
     @Option(help: ArgumentHelp("A setting; may be repeated.", valueName: "name=value"))
-    var config: [TopicSetting] = []
+    var config: [NamedValue] = []
 
     @Option(
         help: ArgumentHelp(
@@ -101,7 +76,7 @@ struct Alter: ToolCommand {
 
     func validate() throws {
         try checked(names)
-        if let doubt = config.compactMap(\.doubt).first { throw ValidationError(doubt) }
+        try NamedValue.check(config, reset: reset)
         guard partitions ?? 1 > 0 else {
             throw ValidationError("--partitions must be at least 1")
         }

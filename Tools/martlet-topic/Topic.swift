@@ -47,7 +47,7 @@ struct Create: ToolCommand {
             A leader needs only most of the copies. Until the others have answered it, which \
             takes a moment, a new partition is shown as under-replicated.
 
-            \(TopicSetting.units)
+            \(NamedValue.units)
             """
     )
 
@@ -61,7 +61,7 @@ struct Create: ToolCommand {
     var replicationFactor: Int16?
 
     @Option(help: ArgumentHelp("A setting; may be repeated.", valueName: "name=value"))
-    var config: [TopicSetting] = []
+    var config: [NamedValue] = []
 
     @Flag(help: "A topic that exists already is not an error.")
     var ifNotExists = false
@@ -73,7 +73,7 @@ struct Create: ToolCommand {
 
     func validate() throws {
         try checked(names)
-        if let doubt = config.compactMap(\.doubt).first { throw ValidationError(doubt) }
+        try NamedValue.check(config)
         guard partitions ?? 1 > 0 else {
             throw ValidationError("--partitions must be at least 1")
         }
