@@ -63,7 +63,7 @@ public enum TimeText {
         let form =
             #/
             (\d{4})-(\d\d)-(\d\d)
-            (?:[T\x20](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)?(Z|[+\-]\d\d:[0-5]\d)?)?
+            (?:[T\x20](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)?(Z|[+\-][01]\d:[0-5]\d)?)?
             /#
         guard let match = text.wholeMatch(of: form)?.output else { return nil }
         func number(_ part: Substring?) -> Int32 { part.flatMap { Int32($0) } ?? 0 }
