@@ -29,6 +29,8 @@ public final class HostLookUps: Sendable {
     private struct Host {
         /// What the last look-up has found that has found anything.
         var known: [SocketAddress] = []
+        /// When that look-up began.
+        var foundAt = NIODeadline.distantPast
         /// When the last look-up began.
         var askedAt = NIODeadline.distantPast
         /// Who waits for the look-up; nil if none runs.
@@ -104,8 +106,11 @@ public final class HostLookUps: Sendable {
     }
 
     /// The addresses that were last found for a host.
-    public func known(_ name: String) -> [SocketAddress] {
-        hosts.withLock { $0[name]?.known ?? [] }
+    ///
+    /// - Parameter time: there are none if their look-up began before it.
+    public func known(_ name: String, since time: NIODeadline = .distantPast) -> [SocketAddress] {
+        guard let host = hosts.withLock({ $0[name] }), host.foundAt >= time else { return [] }
+        return host.known
     }
 
     /// Whether a look-up of a host runs.
@@ -133,7 +138,10 @@ public final class HostLookUps: Sendable {
         let (known, waiting) = hosts.withLock { hosts in
             var host = hosts[name] ?? Host()
             // Some systems say "no such name" when no name server answers, so that is not believed.
-            if !found.isEmpty { host.known = found }
+            if !found.isEmpty {
+                host.known = found
+                host.foundAt = host.askedAt
+            }
             let waiting = host.waiting.take() ?? []
             hosts[name] = patience == nil ? nil : host
             if hosts.count > Self.hostsMax {

@@ -32,6 +32,36 @@ import Testing
         #expect(await hosts.holds(source, ["b1"]))
     }
 
+    @Test func `a host that has moved is believed without the name server`() async throws {
+        let there = try SocketAddress(ipAddress: "192.0.2.2", port: 0)
+        let old = try #require(IPAddressBits("192.0.2.1"))
+        let new = try #require(IPAddressBits(there))
+        let count = Atomic(0)
+        let lookUps = HostLookUps { _ in [there] }
+        let hosts = HostAddresses(
+            lookUp: { _ in count.add(1, ordering: .relaxed).oldValue == 0 ? [old] : nil },
+            called: lookUps
+        )
+        #expect(await hosts.holds(old, ["b1"]))
+        lookUps.prepare(["b1"])
+        try await eventually("the name is looked up") { !lookUps.known("b1").isEmpty }
+        #expect(await hosts.holds(new, ["b1"]))
+        #expect(await hosts.holds(old, ["b1"]) == false)
+    }
+
+    @Test func `an address that a host has left does not come back`() async throws {
+        let there = try SocketAddress(ipAddress: "192.0.2.1", port: 0)
+        let old = try #require(IPAddressBits(there))
+        let new = try #require(IPAddressBits("192.0.2.2"))
+        let lookUps = HostLookUps { _ in [there] }
+        let hosts = HostAddresses(lookUp: { $0 == "b1" ? [new] : nil }, called: lookUps)
+        lookUps.prepare(["b1"])
+        try await eventually("the name is looked up") { !lookUps.known("b1").isEmpty }
+        let later = NIODeadline.now() + .seconds(1)
+        #expect(await hosts.holds(new, ["b1"], at: later))
+        #expect(await hosts.holds(old, ["b1"], at: later) == false)
+    }
+
     @Test func `a daemon is reached by the name of its host`() async throws {
         let server = try await RawServer(answering: nil)
         let port = try #require(Address(server.address)).port

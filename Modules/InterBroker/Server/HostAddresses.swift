@@ -21,7 +21,10 @@ actor HostAddresses {
 
     private struct Entry {
         var addresses: Set<IPAddressBits>
+        /// When they were looked up last, perhaps in vain.
         var time: NIODeadline
+        /// When they were found.
+        var foundAt: NIODeadline
     }
 
     /// How long an answer is used before the name is looked up again; 1 min.
@@ -145,11 +148,13 @@ actor HostAddresses {
         of host: String,
         _ now: NIODeadline
     ) async -> Bool {
-        if entries[host]?.addresses.isEmpty ?? true {
-            // A member may call for the first time while the name server is away.
-            let known = Set(called.known(host).compactMap { IPAddressBits($0) })
+        if entries[host]?.addresses.contains(address) != true {
+            // While the name server is away, a member may call for the first time at all, or for
+            // the first time since it has moved.
+            let newer = called.known(host, since: entries[host]?.foundAt ?? .distantPast)
+            let known = Set(newer.compactMap { IPAddressBits($0) })
             if known.contains(address) {
-                entries[host] = Entry(addresses: known, time: now)
+                entries[host] = Entry(addresses: known, time: now, foundAt: now)
                 dropOldest()
             }
         }
@@ -170,8 +175,13 @@ actor HostAddresses {
         let task = Task {
             let found = try? await Self.membersThreads.runIfActive { lookUp(host) }
             // If the look-up fails, the known addresses stay.
-            let known = self.entries[host]?.addresses ?? []
-            self.entries[host] = Entry(addresses: (found ?? nil) ?? known, time: now)
+            var entry = self.entries[host] ?? Entry(addresses: [], time: now, foundAt: .distantPast)
+            entry.time = now
+            if let addresses = found ?? nil {
+                entry.addresses = addresses
+                entry.foundAt = now
+            }
+            self.entries[host] = entry
             self.lookUps[host] = nil
             self.dropOldest()
         }
