@@ -62,6 +62,14 @@ import Testing
         #expect(await hosts.holds(old, ["b1"], at: later) == false)
     }
 
+    @Test func `a silent name server is told from a silent host`() {
+        let error = ChannelError.connectTimeout(.seconds(2))
+        let ofName = connectFailure(error, after: .seconds(2), hasAddress: false)
+        #expect(ofName == "no name server has answered within 2.0 seconds")
+        let ofHost = connectFailure(error, after: .seconds(2), hasAddress: true)
+        #expect(ofHost == "no connection within 2.0 seconds")
+    }
+
     @Test func `a daemon is reached by the name of its host`() async throws {
         let server = try await RawServer(answering: nil)
         let port = try #require(Address(server.address)).port

@@ -65,7 +65,8 @@ public func connectToSpecificBroker(
     } catch {
         if Task.isCancelled { throw .connectFailed(address: address, reason: "cancelled") }
         if let error = error as? InterBrokerError { throw error }
-        throw .connectFailed(address: address, reason: reason(of: error, timeout))
+        let words = connectFailure(error, after: timeout, hasAddress: dial.hasTried)
+        throw .connectFailed(address: address, reason: words)
     }
 }
 
@@ -118,6 +119,9 @@ private final class Dial: Sendable {
     }
     private let state = Mutex(State())
 
+    /// Whether any address was tried; none is while the name of the host is looked up.
+    var hasTried: Bool { state.withLock { !$0.attempts.isEmpty } }
+
     /// Notes a connection that is about to be opened, and the end of its TLS handshake.
     func tries(_ channel: any Channel, proof: EventLoopFuture<Void>) {
         let isLate = state.withLock { state in
@@ -154,6 +158,14 @@ extension ClientBootstrap {
         return resolver(HostLookUps.shared.resolver(of: address, on: loop))
             .connect(host: address.host, port: address.port)
     }
+}
+
+/// Why no connection was opened; the time may have run out before the host had an address.
+func connectFailure(_ error: any Error, after timeout: Duration, hasAddress: Bool) -> String {
+    if !hasAddress, case .connectTimeout? = error as? ChannelError {
+        return "no name server has answered within \(timeout)"
+    }
+    return reason(of: error, timeout)
 }
 
 /// The reason of a failed attempt, as one phrase even if several addresses were tried.
