@@ -66,6 +66,20 @@ extension ClientCore {
         }
     }
 
+    /// Like ``refresh(_:)``, but calls back after three seconds if no answer has come by then.
+    ///
+    /// A firewall that has forgotten one connection has mostly forgotten the others, too. To wait
+    /// until a second one times out would use up the time that a record has for another try.
+    func refreshBriefly(_ completion: @escaping () -> Void) {
+        var waiter: (() -> Void)? = completion
+        let end: () -> Void = { waiter.take()?() }
+        let timer = loop.assumeIsolated().scheduleTask(in: Self.patience * 3, end)
+        refresh { _ in
+            timer.cancel()
+            end()
+        }
+    }
+
     /// The address of a partition's leader, as far as known.
     func leader(of name: PartitionName) -> Address? {
         partition(name).flatMap { brokers[$0.leader] }

@@ -363,7 +363,7 @@ final class PartitionQueue {
     private func renewLeader() {
         guard !waiting.isEmpty else { return }
         isBusy = true
-        producer.core.refresh { [self] _ in
+        producer.core.refreshBriefly { [self] in
             isBusy = false
             expire()
             pump()

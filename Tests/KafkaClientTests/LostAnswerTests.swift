@@ -41,6 +41,27 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a record is tried again although no metadata come`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with { state in
+            state.mischief = { [unowned state] api, number in
+                if api == .metadata, state.requests[.produce] == 1 { state.holdsAnswers = true }
+                return api == .produce && number == 1 ? .refuse(.notLeaderOrFollower) : .none
+            }
+        }
+        let producer = await Producer(client) { _, _ in }
+        try await producer.send([ClusterClientTests.record("a")])
+        try await Reports().until("the record is written") {
+            await broker.values("orders") == ["a"]
+        }
+        await broker.with { $0.releaseAnswers() }
+        await producer.flush()
+        #expect(await broker.values("orders") == ["a"])
+        await producer.close()
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a deletion without an answer is remembered`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
         await broker.with { $0.mischief = { api, _ in api == .deleteGroups ? .drop : .none } }
