@@ -173,7 +173,7 @@ import Testing
         let hosts = HostAddresses { $0 == "b1" ? found : [] }
         #expect(await !hosts.holds(try bits("192.0.2.9"), ["b1", "b2"]))
         #expect(await hosts.found(for: "b1") == "192.0.2.1, 192.0.2.2")
-        #expect(await hosts.found(for: "b2") == "no address found")
+        #expect(await hosts.found(for: "b2") == "no address found: check the name server first")
         #expect(await hosts.found(for: "192.0.2.1") == nil)
     }
 

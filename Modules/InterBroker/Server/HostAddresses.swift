@@ -73,7 +73,8 @@ actor HostAddresses {
     func found(for host: String) -> String? {
         guard IPAddressBits(host) == nil else { return nil }
         let addresses = (entries[host]?.addresses ?? []).map(\.description).sorted()
-        return addresses.isEmpty ? "no address found" : addresses.joined(separator: ", ")
+        if addresses.isEmpty { return "no address found: check the name server first" }
+        return addresses.joined(separator: ", ")
     }
 
     /// The addresses of these hosts of members.
