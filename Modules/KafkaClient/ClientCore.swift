@@ -45,6 +45,8 @@ final class ClientCore {
     var brokers: [Int32: Address] = [:]
     /// The broker that takes administrative requests, or -1.
     var controllerID: Int32 = -1
+    /// The broker that is asked where any would do, while the connection to it is open.
+    var preferred: Address?
     /// The topics that were asked about.
     var topics: [String: TopicDescription] = [:]
     /// The topics that a refresh asks about.
@@ -167,6 +169,9 @@ final class ClientCore {
 
     /// Gives a connection to any broker: an open one, or the first that can be opened.
     func anyConnection(_ completion: @escaping Completion<BrokerConnection>) {
+        if let preferred, let connection = openConnection(to: preferred) {
+            return completion(.success(connection))
+        }
         for case .open(let connection) in links.values where !connection.isClosed {
             return completion(.success(connection))
         }

@@ -37,6 +37,8 @@ final class FakeBroker: Sendable {
 
     final class State {
         var clusterID = "fake"
+        /// What it says of the controllers; with nil it closes the connection at that question.
+        var lacksControllers: Bool?
         var topics: [String: [Partition]] = [:]
         /// The topics that a client which names them may not describe.
         var hiddenTopics: Set<String> = []

@@ -30,6 +30,17 @@ extension FakeConnection {
             return producers(try DescribeProducersRequest(reading: &reader, version: version))
         case .writeTxnMarkers:
             return end(try WriteTxnMarkersRequest(reading: &reader, version: version))
+        case .describeCluster:
+            guard let lacks = state.lacksControllers else { throw KafkaCodecError.truncated }
+            var response = DescribeClusterResponse()
+            response.lacksControllers = lacks
+            response.brokers = state.clusterBrokers.map { id, address in
+                var broker = DescribeClusterResponse.DescribeClusterBroker()
+                (broker.brokerId, broker.host) = (id, address.host)
+                broker.port = Int32(address.port)
+                return broker
+            }
+            return response
         default: throw KafkaCodecError.truncated
         }
     }

@@ -145,7 +145,7 @@ struct Remove: ToolCommand {
 
     func perform() async throws {
         let rules = rights.rules(.allow, user.text)
-        try await cluster.withClient("martlet-acl") { client in
+        try await cluster.withLedClient("martlet-acl") { client in
             let hosts = try await hostSpellings(client)
             let filters: [AccessRuleFilter] =
                 all
@@ -206,7 +206,7 @@ struct List: ToolCommand {
             pattern: on == nil || prefix != nil ? .any : .match,
             principal: user?.text
         )
-        let rules = try await cluster.withClient("martlet-acl") { client in
+        let rules = try await cluster.withLedClient("martlet-acl") { client in
             try await client.accessRules(filter).filter { prefix.map($0.countsForSome) ?? true }
         }.sorted { ($0.principal, $0) < ($1.principal, $1) }
         if output.isJSON(cluster) { return try Terminal.put(json: rules.map(RuleJSON.init)) }
@@ -269,7 +269,7 @@ struct Explain: ToolCommand {
     }
 
     func perform() async throws {
-        let rules = try await cluster.withClient("martlet-acl") { client in
+        let rules = try await cluster.withLedClient("martlet-acl") { client in
             var rules = try await client.accessRules(AccessRuleFilter(kind: resource.resource.kind))
             if createsTopic {
                 rules += try await client.accessRules(AccessRuleFilter(kind: .cluster))

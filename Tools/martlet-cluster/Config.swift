@@ -56,7 +56,7 @@ struct Config: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-cluster") { client in
+        try await cluster.withLedClient("martlet-cluster") { client in
             guard config.isEmpty, reset.isEmpty else {
                 try await client.alterBrokers(
                     set: config.map { ($0.name, $0.value) },

@@ -88,7 +88,7 @@ struct Quota: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-cluster") { client in
+        try await cluster.withLedClient("martlet-cluster") { client in
             guard limit.isEmpty, reset.isEmpty else {
                 if limit.isEmpty { await warnIfNoneIsSet(client) } else { warnOfOuterBlanks() }
                 try await client.alterQuota(

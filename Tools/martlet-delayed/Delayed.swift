@@ -86,7 +86,7 @@ struct List: ToolCommand {
 
     func perform() async throws {
         let isJSON = output.isJSON(cluster)
-        let (listing, letters) = try await cluster.withClient("martlet-delayed") { client in
+        let (listing, letters) = try await cluster.withLedClient("martlet-delayed") { client in
             let listing = try await read(client)
             let letters = isJSON ? [] : await client.waitingDeadLetters(in: [topic.topic])
             return (listing, letters)

@@ -53,7 +53,7 @@ struct Config: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
-        try await cluster.withClient("martlet-group") { client in
+        try await cluster.withLedClient("martlet-group") { client in
             guard settings.isEmpty, reset.isEmpty else {
                 let set = settings.map { (name: $0.name, value: $0.value) }
                 try await client.alter(group: name, set: set, reset: reset)

@@ -88,7 +88,7 @@ struct Alter: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-topic") { client in
+        try await cluster.withLedClient("martlet-topic") { client in
             try await refuseUnknownResets(client)
             if let partitions { try await grow(to: partitions, client) }
             guard !config.isEmpty || !reset.isEmpty else { return }

@@ -91,7 +91,7 @@ struct Create: ToolCommand {
                 configs: config.map { ($0.name, $0.value) }
             )
         }
-        try await cluster.withClient("martlet-topic") { client in
+        try await cluster.withLedClient("martlet-topic") { client in
             var wait = QuotaWait(of: client, tool: "martlet topic")
             var failures: [(name: String, error: KafkaClientError)] = []
             var left = topics
@@ -184,7 +184,7 @@ struct List: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
-        try await cluster.withClient("martlet-topic") { client in
+        try await cluster.withLedClient("martlet-topic") { client in
             let known = try await client.describe(topics: nil).topics
             let topics = known.filter { all || !$0.isInternal }
             if output.isJSON(cluster) {
@@ -224,7 +224,7 @@ struct Describe: ToolCommand {
     func validate() throws { try checked(names) }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-topic") { client in
+        try await cluster.withLedClient("martlet-topic") { client in
             let topics = try await client.describeByLeaders(topics: names.isEmpty ? nil : names)
             let directories = await client.directories(
                 of: topics.flatMap { topic in
@@ -380,8 +380,11 @@ struct Delete: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-topic") { client in
-            let topics = try await client.describe(topics: names).topics.filter { !$0.isUnknown }
-            if !yes { try await ask(about: topics, client) }
+            let isCurrent = try await client.findCurrentMetadata()
+            let named = try await client.describe(topics: names).topics
+            let topics = named.filter { !$0.isUnknown }
+            // The controllers may come back in time, and know a topic that this broker lacks.
+            if !yes { try await ask(about: isCurrent ? topics : named, client) }
             let present = Set(topics.map(\.name))
             var failures: [(name: String, error: KafkaClientError)] = []
             var wait = QuotaWait(of: client, tool: "martlet topic")

@@ -99,7 +99,7 @@ struct Create: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-user") { client in
+        try await cluster.withLedClient("martlet-user") { client in
             try await password.set(ofUser: user, client) {
                 guard try await client.users().contains(where: { $0.name == user }) else { return }
                 throw ToolFailure(
@@ -131,7 +131,7 @@ struct Passwd: ToolCommand {
     func validate() throws { try checked(user) }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-user") { client in
+        try await cluster.withLedClient("martlet-user") { client in
             let before = try await password.set(ofUser: user, client) {
                 try await known([user], client).flatMap(\.credentials)
             }
@@ -163,7 +163,7 @@ struct Delete: ToolCommand {
     func validate() throws { for user in users { try checked(user) } }
 
     func perform() async throws {
-        try await cluster.withClient("martlet-user") { client in
+        try await cluster.withLedClient("martlet-user") { client in
             let outcomes = try await client.delete(users: try await known(users, client))
             for outcome in outcomes where outcome.error == nil {
                 print("deleted user '\(outcome.name)'")
@@ -202,7 +202,7 @@ struct List: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
-        let users = try await cluster.withClient("martlet-user") { try await $0.users() }
+        let users = try await cluster.withLedClient("martlet-user") { try await $0.users() }
         if output.isJSON(cluster) {
             return try Terminal.put(json: users.map(UserJSON.init))
         }

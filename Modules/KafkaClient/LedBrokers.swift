@@ -1,0 +1,64 @@
+import KafkaProtocol
+public import Model
+
+/// Which broker tells a client of topics, settings, users and rules.
+public enum Informant: Equatable, Sendable {
+    /// The first one: it hears a controller leader, or does not say.
+    case first
+    /// Another one, since the first hears no controller leader.
+    case other(Address, insteadOf: Address)
+    /// The first one, although it hears no controller leader: no other is known to hear one.
+    case unled(Address)
+}
+
+// A broker that hears no controller leader answers from what it has heard last, while changes go
+// through another broker and succeed. What is checked before a change has to be as new as that.
+extension ClusterClient {
+    /// Lets a broker that hears a controller leader answer what any broker could, if there is one.
+    ///
+    /// That holds while the connection to it is open. Brokers say what they hear only to users who
+    /// may describe the cluster.
+    public func turnToLedBroker() async throws(KafkaClientError) -> Informant {
+        let named = try await describe(topics: []).brokers.map(\.address)
+        let first: Address = try await retrying { core, done in
+            core.anyConnection { result in done(result.map { $0.address }) }
+        }
+        await prefer(first)
+        guard await hearsControllers(at: first) == false else { return .first }
+        // Those that it calls away may have come back since.
+        let all = await brokerAddresses()
+        let others = Set(named).union(all.values).subtracting([first])
+        let led = await withTaskGroup(of: Address?.self) { group in
+            for address in others {
+                group.addTask {
+                    let isLed = await self.hearsControllers(at: address)
+                    return isLed == true ? address : nil
+                }
+            }
+            var found: Address?
+            for await address in group where found == nil { found = address }
+            return found
+        }
+        guard let led else { return .unled(first) }
+        await prefer(led)
+        _ = try await describe(topics: [])
+        return .other(led, insteadOf: first)
+    }
+
+    private func prefer(_ address: Address) async {
+        await onLoop { core, done in
+            core.preferred = address
+            done(())
+        }
+    }
+
+    /// Whether the broker at an address hears a controller leader; nil if it does not say.
+    private func hearsControllers(at address: Address) async -> Bool? {
+        let request = DescribeClusterRequest()
+        let answer: DescribeClusterResponse? = try? await ask(address, .describeCluster, request)
+        guard let answer, answer.errorCode == 0 else { return nil }
+        if answer.lacksControllers { return false }
+        // One that has lost its data names no brokers.
+        return answer.brokers.isEmpty ? nil : true
+    }
+}

@@ -1,0 +1,38 @@
+import Model
+import Testing
+
+@testable import KafkaClient
+
+@Suite(.timeLimit(.minutes(1))) struct LedBrokersTests {
+    @Test(arguments: [false, true], [false, true])
+    func `a broker that hears controllers is asked`(firstHears: Bool, otherHears: Bool) async throws
+    {
+        let (first, other) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
+        await other.create("new")
+        await first.with { state in
+            state.clusterBrokers[1] = other.address
+            state.lacksControllers = !firstHears
+        }
+        await other.with { $0.lacksControllers = !otherHears }
+        let client = ClusterClient(bootstrap: [first.address])
+        let informant = try await client.turnToLedBroker()
+        var expected = Informant.unled(first.address)
+        if otherHears { expected = .other(other.address, insteadOf: first.address) }
+        if firstHears { expected = .first }
+        #expect(informant == expected)
+        let known = try await client.describe(topics: nil).topics.map(\.name)
+        let isTurned = otherHears && !firstHears
+        #expect(known.contains("new") == isTurned)
+        await client.close()
+        for broker in [first, other] { await broker.stop() }
+    }
+
+    @Test func `a broker that does not say what it hears is believed`() async throws {
+        let broker = try await FakeBroker.start()
+        let client = ClusterClient(bootstrap: [broker.address])
+        let informant = try await client.turnToLedBroker()
+        #expect(informant == .first)
+        await client.close()
+        await broker.stop()
+    }
+}
