@@ -320,8 +320,8 @@ extension ClusterDescription {
     /// Joins what brokers say; nil if none says anything.
     ///
     /// A partition has a leader if a broker says so of itself, and its copies are in sync as that
-    /// one says. A topic exists if half of the brokers know it: one that hears no controllers
-    /// knows neither what was created nor what was deleted since.
+    /// one says. A topic exists if half of the brokers know it. One that hears no controllers
+    /// knows neither what was created nor what was deleted since: it counts only if none does.
     public init?(joining views: [BrokerView]) {
         // A broker that has lost its data knows no cluster until it hears a controller, and names
         // no broker. It has no say in which topics exist.
@@ -347,7 +347,11 @@ extension ClusterDescription {
                 known[topic.name, default: []].append((view.broker, topic))
             }
         }
-        topics = known.values.filter { $0.count * 2 >= informed.count }
+        let led = informed.filter { $0.condition?.lacksControllers != true }
+        let isAnyLed = led.contains { $0.condition?.isSilent == false }
+        let voters = Set((isAnyLed ? led : informed).map(\.broker))
+        topics = known.values
+            .filter { all in all.count { voters.contains($0.broker) } * 2 >= voters.count }
             .map { Self.join($0, answering) }
             .sorted { $0.name < $1.name }
     }

@@ -129,6 +129,18 @@ import Testing
         #expect(heard.topics.flatMap(\.partitions).map(\.leader) == [-1])
     }
 
+    @Test func `brokers that hear no controllers do not outvote one that does`() {
+        var views = [view(of: 1, leader: 1, topics: ["new"])]
+        views += [view(of: 2, leader: 2, topics: ["old"]), view(of: 3, leader: 2, topics: ["old"])]
+        for place in views.indices {
+            views[place].condition = BrokerCondition()
+            views[place].condition?.lacksControllers = place > 0
+        }
+        #expect(ClusterDescription(joining: views)?.topics.map(\.name) == ["new"])
+        views[0].condition?.lacksControllers = true
+        #expect(ClusterDescription(joining: views)?.topics.map(\.name) == ["old"])
+    }
+
     @Test func `a broker of another cluster is named, and not believed`() throws {
         var stranger = view(of: 1, leader: 1, epoch: 9)
         stranger.cluster.clusterID = "d"
