@@ -384,12 +384,15 @@ struct Delete: ToolCommand {
             let named = try await client.describe(topics: names).topics
             let topics = named.filter { !$0.isUnknown }
             // The controllers may come back in time, and know a topic that this broker lacks.
-            if !yes { try await ask(about: isCurrent ? topics : named, client) }
+            let shown = isCurrent ? topics : named
+            if !yes { try await ask(about: shown, client) }
             let present = Set(topics.map(\.name))
-            var failures: [(name: String, error: KafkaClientError)] = []
+            // What was not shown is never sent: a broker may lack a topic that exists.
+            let agreed = Set(yes ? names : shown.map(\.name))
+            var failures = names.filter { !agreed.contains($0) }.compactMap(tell(ofAbsent:))
             var wait = QuotaWait(of: client, tool: "martlet topic")
-            var left = names
-            while true {
+            var left = names.filter(agreed.contains)
+            while !left.isEmpty {
                 let all = try await client.delete(topics: left, force: force, present: present)
                 failures += tell(all.filter { !QuotaWait.isNeeded(after: $0.error) })
                 let waiting = all.filter { QuotaWait.isNeeded(after: $0.error) }
@@ -411,14 +414,19 @@ struct Delete: ToolCommand {
         for outcome in outcomes {
             switch outcome.error {
             case nil: print("deleted topic '\(outcome.name)'")
-            case .refused(.unknownTopicOrPartition, _) where ifExists:
-                print("topic '\(outcome.name)' does not exist")
             case .refused(.unknownTopicOrPartition, _):
-                failures.append((outcome.name, .unknownTopic(outcome.name)))
+                if let failure = tell(ofAbsent: outcome.name) { failures.append(failure) }
             case let error?: failures.append((outcome.name, error))
             }
         }
         return failures
+    }
+
+    /// Prints that a topic does not exist if that is no error, or returns the failure.
+    private func tell(ofAbsent name: String) -> (name: String, error: KafkaClientError)? {
+        guard ifExists else { return (name, .unknownTopic(name)) }
+        print("topic '\(name)' does not exist")
+        return nil
     }
 
     /// Spares a topic that somebody has created anew during the wait for a quota.

@@ -1,0 +1,26 @@
+import ClusterHarness
+import Glibc
+import Testing
+
+extension ClusterTests {
+    @Suite("Verbs through a broker that hears no controllers")
+    struct WithoutControllersTests {
+        @Test func `nothing is deleted without a question, and lists warn`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("verbs-unled", shape) { cluster in
+                try await cluster.succeed("topic", "create t --partitions 1")
+                cluster.controllers[0].send(SIGKILL)
+                // The broker may not have noticed yet. An order that was sent would time out, and
+                // that has another status.
+                let early = try await cluster.attempt("topic", "delete absent")
+                #expect(early.exit == .status(1), "\(early.report)")
+                try await eventually("the list warns", within: .seconds(60)) {
+                    try await cluster.attempt("topic", "list").errors.contains("may be old")
+                }
+                let late = try await cluster.attempt("topic", "delete absent")
+                #expect(late.errors.contains("nothing was deleted"), "\(late.report)")
+            }
+        }
+    }
+}
