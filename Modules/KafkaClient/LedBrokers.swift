@@ -28,21 +28,27 @@ extension ClusterClient {
         // Those that it calls away may have come back since.
         let all = await brokerAddresses()
         let others = Set(named).union(all.values).subtracting([first])
-        let led = await withTaskGroup(of: Address?.self) { group in
-            for address in others {
-                group.addTask {
-                    let isLed = await self.hearsControllers(at: address)
-                    return isLed == true ? address : nil
-                }
-            }
-            var found: Address?
-            for await address in group where found == nil { found = address }
-            return found
-        }
-        guard let led else { return .unled(first) }
+        guard let led = await firstLed(among: others) else { return .unled(first) }
         await prefer(led)
         _ = try await describe(topics: [])
         return .other(led, insteadOf: first)
+    }
+
+    /// The first broker to say that it hears a controller leader; slower ones are not waited for.
+    private func firstLed(among addresses: Set<Address>) async -> Address? {
+        let (answers, sink) = AsyncStream<Address?>.makeStream()
+        // A group would wait for all of them: a call cannot be cancelled, and ends with the client.
+        for address in addresses {
+            Task {
+                let isLed = await self.hearsControllers(at: address)
+                sink.yield(isLed == true ? address : nil)
+            }
+        }
+        var iterator = answers.makeAsyncIterator()
+        for _ in addresses {
+            if let answer = await iterator.next(), let address = answer { return address }
+        }
+        return nil
     }
 
     private func prefer(_ address: Address) async {

@@ -1,4 +1,5 @@
 import Model
+import NIOCore
 import Testing
 
 @testable import KafkaClient
@@ -25,6 +26,27 @@ import Testing
         #expect(known.contains("new") == isTurned)
         await client.close()
         for broker in [first, other] { await broker.stop() }
+    }
+
+    @Test func `a frozen broker is not waited for when another hears controllers`() async throws {
+        let (first, other) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
+        let frozen = try await FakeBroker.start(id: 2)
+        await first.with { state in
+            state.clusterBrokers[1] = other.address
+            state.clusterBrokers[2] = frozen.address
+            state.lacksControllers = true
+        }
+        await other.with { $0.lacksControllers = false }
+        await frozen.with { $0.holdsAnswers = true }
+        var options = ClientOptions()
+        options.connectTimeout = .seconds(90)
+        options.requestTimeout = .seconds(90)
+        let client = ClusterClient(bootstrap: [first.address], options: options)
+        let informant = try await client.turnToLedBroker()
+        #expect(informant == .other(other.address, insteadOf: first.address))
+        await client.close()
+        await frozen.with { $0.releaseAnswers() }
+        for broker in [first, other, frozen] { await broker.stop() }
     }
 
     @Test func `a broker that does not say what it hears is believed`() async throws {
