@@ -7,7 +7,8 @@ public enum Informant: Equatable, Sendable {
     case first
     /// Another one, since the first hears no controller leader.
     case other(Address, insteadOf: Address)
-    /// The first one, although it hears no controller leader: no other is known to hear one.
+    /// The first one, although it hears no controller leader: no other is known to hear one, or
+    /// that one knows fewer of the leaders that are needed.
     case unled(Address)
 }
 
@@ -18,7 +19,11 @@ extension ClusterClient {
     ///
     /// That holds while the connection to it is open. Brokers say what they hear only to users who
     /// may describe the cluster.
-    public func turnToLedBroker() async throws(KafkaClientError) -> Informant {
+    ///
+    /// - Parameter topics: those whose leaders are needed; nil for all.
+    public func turnToLedBroker(
+        forLeadersOf topics: [String]? = []
+    ) async throws(KafkaClientError) -> Informant {
         let named = try await describe(topics: []).brokers.map(\.address)
         let first: Address = try await retrying { core, done in
             core.anyConnection { result in done(result.map { $0.address }) }
@@ -29,6 +34,7 @@ extension ClusterClient {
         let all = await brokerAddresses()
         let others = Set(named).union(all.values).subtracting([first])
         guard let led = await firstLed(among: others) else { return .unled(first) }
+        if await knowsMoreLeaders(first, than: led, of: topics) { return .unled(first) }
         await prefer(led)
         _ = try await describe(topics: [])
         return .other(led, insteadOf: first)
@@ -49,6 +55,32 @@ extension ClusterClient {
             if let answer = await iterator.next(), let address = answer { return address }
         }
         return nil
+    }
+
+    /// Whether a broker knows more leaders than another, among the partitions that this one knows.
+    ///
+    /// In a split network partitions go on where most of their copies are, also without
+    /// controllers. Brokers on the other side cannot tell who leads them.
+    private func knowsMoreLeaders(
+        _ broker: Address,
+        than other: Address,
+        of topics: [String]?
+    ) async -> Bool {
+        guard topics?.isEmpty != true else { return false }
+        let request = MetadataRequest(describing: topics)
+        let own: MetadataResponse? = try? await ask(broker, .metadata, request)
+        let current: MetadataResponse? = try? await ask(other, .metadata, request)
+        guard let own, let current else { return false }
+        var ids: [String: UniqueID] = [:]
+        var lead = 0
+        for topic in ClusterDescription(current).topics where !topic.partitions.isEmpty {
+            ids[topic.name] = topic.id
+            lead -= topic.partitions.count { $0.leader >= 0 }
+        }
+        for topic in ClusterDescription(own).topics where ids[topic.name] == topic.id {
+            lead += topic.partitions.count { $0.leader >= 0 }
+        }
+        return lead > 0
     }
 
     private func prefer(_ address: Address) async {

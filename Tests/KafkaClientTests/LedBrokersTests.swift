@@ -49,6 +49,28 @@ import Testing
         for broker in [first, other, frozen] { await broker.stop() }
     }
 
+    @Test(arguments: [false, true])
+    func `a broker that alone knows a leader is not left`(otherKnows: Bool) async throws {
+        let (first, other) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
+        for broker in [first, other] { await broker.create("orders") }
+        await first.with { state in
+            state.clusterBrokers[1] = other.address
+            state.lacksControllers = true
+        }
+        await other.with { state in
+            state.lacksControllers = false
+            let key = FakeBroker.PartitionKey(topic: "orders", partition: 0)
+            state.leaders[key] = otherKnows ? 1 : -1
+        }
+        let client = ClusterClient(bootstrap: [first.address])
+        let informant = try await client.turnToLedBroker(forLeadersOf: ["orders"])
+        var expected = Informant.unled(first.address)
+        if otherKnows { expected = .other(other.address, insteadOf: first.address) }
+        #expect(informant == expected)
+        await client.close()
+        for broker in [first, other] { await broker.stop() }
+    }
+
     @Test func `a broker that does not say what it hears is believed`() async throws {
         let broker = try await FakeBroker.start()
         let client = ClusterClient(bootstrap: [broker.address])

@@ -3,23 +3,34 @@ import Model
 
 extension ClusterOptions {
     /// Like `withClient`, for verbs that go by what one broker knows of topics, users or rules.
+    ///
+    /// - Parameter topics: those whose leaders the verb needs; nil for all.
     public func withLedClient<T: Sendable>(
         _ clientID: String,
+        leadersOf topics: [String]? = [],
         _ body: (ClusterClient) async throws -> T
     ) async throws -> T {
         try await withClient(clientID) { client in
-            _ = try await client.findCurrentMetadata()
+            _ = try await client.findCurrentMetadata(leadersOf: topics)
             return try await body(client)
         }
+    }
+
+    /// Like `withLedClient`, for verbs that need the coordinators of groups.
+    public func withGroupClient<T: Sendable>(
+        _ clientID: String,
+        _ body: (ClusterClient) async throws -> T
+    ) async throws -> T {
+        try await withLedClient(clientID, leadersOf: [TopicName.consumerOffsets.text], body)
     }
 }
 
 extension ClusterClient {
     /// Turns away from a broker that hears no controller leader, and says so.
     ///
-    /// - Returns: false if no other hears one either, so that answers may be old.
-    public func findCurrentMetadata() async throws -> Bool {
-        switch try await turnToLedBroker() {
+    /// - Returns: false if no other can take its place, so that answers may be old.
+    public func findCurrentMetadata(leadersOf topics: [String]? = []) async throws -> Bool {
+        switch try await turnToLedBroker(forLeadersOf: topics) {
         case .first: return true
         case .other(let other, let first):
             Terminal.say(

@@ -101,7 +101,7 @@ struct Consume: ToolCommand {
 
     func perform() async throws {
         let format = try RecordFormat(format)
-        try await cluster.withLedClient("martlet-consume") { client in
+        try await cluster.withLedClient("martlet-consume", leadersOf: [topic]) { client in
             if let share {
                 return try await SharedPrinting(
                     client: client,

@@ -47,7 +47,7 @@ struct List: ToolCommand {
     private static let bytesMax = 8 << 20
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-dead-letters") { client in
+        try await cluster.withLedClient("martlet-dead-letters", leadersOf: [topic]) { client in
             let letters = LetterTopic(name: topic, client: client)
             var rows: [[String]] = []
             var count = 0
@@ -117,7 +117,10 @@ struct Show: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
-        let found = try await cluster.withLedClient("martlet-dead-letters") { client in
+        let found = try await cluster.withLedClient(
+            "martlet-dead-letters",
+            leadersOf: [topic]
+        ) { client in
             try await LetterTopic(name: topic, client: client).letter(at: letter)
         }
         if output.isJSON(cluster) {

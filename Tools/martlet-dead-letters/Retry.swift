@@ -60,7 +60,7 @@ struct Retry: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-dead-letters") { client in
+        try await cluster.withLedClient("martlet-dead-letters", leadersOf: [topic]) { client in
             let source = LetterTopic(name: topic, client: client)
             let sender = await LetterSender(client, to: to)
             let halves: Int

@@ -48,7 +48,10 @@ struct Cancel: ToolCommand {
     func perform() async throws {
         guard !all || yes || Terminal.confirm("Drop all messages that wait in \(topic.text)?")
         else { throw ToolFailure(.refused, "nothing was cancelled") }
-        let (count, unread) = try await cluster.withLedClient("martlet-delayed") { client in
+        let (count, unread) = try await cluster.withLedClient(
+            "martlet-delayed",
+            leadersOf: [topic.topic]
+        ) { client in
             var (count, unread) = (0, 0)
             let names = try await client.partitions(of: topic)
             let failure = try await client.changeEach(of: names, tool: "martlet delayed") { name in
@@ -119,7 +122,10 @@ struct HalfOptions: ParsableArguments {
 
     func decide(commits: Bool) async throws {
         let (topic, name) = (topic, name)
-        let count = try await cluster.withLedClient("martlet-delayed") { client in
+        let count = try await cluster.withLedClient(
+            "martlet-delayed",
+            leadersOf: [topic.topic]
+        ) { client in
             var count = 0
             let all = try await client.partitions(of: topic)
             let failure = try await client.changeEach(of: all, tool: "martlet delayed") { place in

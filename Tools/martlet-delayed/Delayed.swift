@@ -86,7 +86,10 @@ struct List: ToolCommand {
 
     func perform() async throws {
         let isJSON = output.isJSON(cluster)
-        let (listing, letters) = try await cluster.withLedClient("martlet-delayed") { client in
+        let (listing, letters) = try await cluster.withLedClient(
+            "martlet-delayed",
+            leadersOf: [topic.topic]
+        ) { client in
             let listing = try await read(client)
             let letters = isJSON ? [] : await client.waitingDeadLetters(in: [topic.topic])
             return (listing, letters)

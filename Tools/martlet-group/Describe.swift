@@ -40,7 +40,7 @@ struct Describe: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-group") { client in
+        try await cluster.withGroupClient("martlet-group") { client in
             let listed = names.isEmpty ? try await client.listedGroups() : nil
             let wanted: [(String, GroupKind?)] =
                 listed?.groups.map { ($0.name, $0.kind) } ?? names.map { ($0, nil) }

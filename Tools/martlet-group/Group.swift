@@ -63,7 +63,7 @@ struct List: ToolCommand {
     }
 
     func perform() async throws {
-        let (known, mayLackSome) = try await cluster.withLedClient("martlet-group") { client in
+        let (known, mayLackSome) = try await cluster.withGroupClient("martlet-group") { client in
             try await client.listedGroups()
         }
         let wanted = Set(state.map { $0.lowercased() })
@@ -108,7 +108,7 @@ struct Delete: ToolCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-group") { client in
+        try await cluster.withGroupClient("martlet-group") { client in
             var failures: [(name: String, error: KafkaClientError)] = []
             for name in names {
                 do throws(KafkaClientError) {

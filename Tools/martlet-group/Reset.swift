@@ -96,7 +96,7 @@ struct Reset: ToolCommand {
 
     func perform() async throws {
         let target = try target()
-        try await cluster.withLedClient("martlet-group") { client in
+        try await cluster.withGroupClient("martlet-group") { client in
             let group = try await client.describe(group: name)
             guard group.state == "Empty" || group.isAbsent else {
                 throw KafkaClientError.refused(.nonEmptyGroup, message: nil).ofGroup(name)

@@ -42,7 +42,7 @@ struct Scrub: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-log") { client in
+        try await cluster.withLedClient("martlet-log", leadersOf: [topic]) { client in
             let known = try await client.describe(topic: topic)
             let brokers = try await client.describe(topics: [topic]).brokers
             var hosts = Set(known.partitions.flatMap(\.replicas)).sorted().map { id in

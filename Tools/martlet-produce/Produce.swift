@@ -80,7 +80,10 @@ struct Produce: ToolCommand {
 
     func perform() async throws {
         let losses = Losses()
-        let (written, failure) = try await cluster.withLedClient("martlet-produce") { client in
+        let (written, failure) = try await cluster.withLedClient(
+            "martlet-produce",
+            leadersOf: [topic]
+        ) { client in
             let partitions = try await client.describe(topic: topic).partitions
             if let partition, partition < 0 || partition >= Int32(partitions.count) {
                 throw KafkaClientError.unknownPartition(topic: topic, partition: partition)

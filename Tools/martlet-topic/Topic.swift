@@ -224,7 +224,10 @@ struct Describe: ToolCommand {
     func validate() throws { try checked(names) }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-topic") { client in
+        try await cluster.withLedClient(
+            "martlet-topic",
+            leadersOf: names.isEmpty ? nil : names
+        ) { client in
             let topics = try await client.describeByLeaders(topics: names.isEmpty ? nil : names)
             let directories = await client.directories(
                 of: topics.flatMap { topic in

@@ -66,7 +66,7 @@ struct Trim: ToolCommand {
 
     func perform() async throws {
         let time = time
-        try await cluster.withLedClient("martlet-topic") { client in
+        try await cluster.withLedClient("martlet-topic", leadersOf: [name]) { client in
             let topic = try await client.describe(topic: name)
             let partitions = topic.partitions.map(\.id).filter { $0 == partition ?? $0 }
             guard !partitions.isEmpty else {
